@@ -250,7 +250,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A job of the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
-          description: "There are too few workers, or none, or the queue or one of its keys is paused. dure queue keys {{ $labels.queue }}{{ with $labels.store }} --store {{ . }}{{ end }} lists the paused keys."
+          description: "There are too few workers, or none, or the queue is paused. dure queue list{{ with $labels.store }} --store {{ . }}{{ end }} shows which."
       - alert: DureStoredScheduleMissed
         expr: max by (store, queue, cluster) (dure_queue_schedule_overdue_seconds) > 300
         for: 1m
@@ -324,7 +324,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A {{ $labels.saga }} saga has waited for a worker for {{ $value | humanizeDuration }}{{ with $labels.store }} (store {{ . }}){{ end }}"
-          description: "There are too few workers, or none for its version, or the saga or one of its keys is paused. dure saga list {{ $labels.saga }}{{ with $labels.store }} --store {{ . }}{{ end }} marks the paused runs."
+          description: "There are too few workers, or none for its version, or the saga is paused. dure saga list {{ $labels.saga }}{{ with $labels.store }} --store {{ . }}{{ end }} marks the paused runs."
       - alert: DureTwoPhaseUnfinished
         expr: max by (store, cluster) (dure_two_phase_oldest_seconds) > 60
         labels: { severity: critical }

@@ -1,7 +1,8 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
-import type { CountedRange, RowCount, RowFilter } from '../../ports/key-value/count.ts'
+import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
+import type { CountedRange, CountResult, RowCount, RowFilter } from '../../ports/key-value/count.ts'
 import { countRange, countRows } from '../../ports/key-value/count-rows.ts'
 import type { ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { RANGES_MAX } from '../../ports/key-value/validate-row-count.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { readDueTimes } from './debounce.ts'
 import {
@@ -17,6 +18,7 @@ import {
   rowKey,
   withoutLabel,
 } from './job-rows.ts'
+import { readPausedHashes } from './keys/control-rows.ts'
 import { groupKey, hashOf, Section } from './keys/group-rows.ts'
 import type { CountingStore } from './read-queues.ts'
 import type { RowKind } from './row-kind.ts'
@@ -33,7 +35,7 @@ export interface JobCounts {
   readonly running: number
   /** The number of dead letters. */
   readonly failed: number
-  /** How long the oldest waiting job has been due. */
+  /** How long the oldest waiting job has been due. The jobs of paused keys are left out. */
   readonly oldestWaitMs: number
   readonly isPaused: boolean
 }
@@ -79,21 +81,43 @@ export async function countUnfinished(
   const rankAt = rowKey(queue, 'job').length
   const isNotJob: RowFilter = { key: [{ at: sectionAt, length: 1, to: Section.retriesWithSlot }] }
   const isMalformed = { ...LISTED, key: [{ at: rankAt, length: 2, from: rankOf(-PRIORITY_MAX - 1) }] }
+  const ofKeys = range('group', isNotJob, ...stateFilters(sectionAt + 2, nowMs))
   const [keyed, halt, plain, claimed] = await countRows(
     store,
     [
-      range('group', isNotJob, ...stateFilters(sectionAt + 2, nowMs)),
+      ofKeys,
       range('halt', {}),
       range('job', isMalformed, ...stateFilters(rankAt, nowMs)),
       range('run', LISTED),
     ],
     options,
   )
-  const tally = new JobTally(store, queue, nowMs, options)
+  const hasKeyed = keyed!.some(({ minimum, rows }) => minimum !== undefined || rows.length > 0)
+  const paused = hasKeyed ? await readPausedHashes(store, queue, options) : []
+  const tally = new JobTally(store, queue, { nowMs, paused: new Set(paused) }, options)
   for (const [, , , waiting, , untried, retrying] of [keyed!, plain!])
     tally.addCounted(waiting!, untried!, retrying!)
+  const waits = paused.length === 0 ? [keyed!] : await countBetween(store, queue, paused, ofKeys, options)
+  for (const [, , , waiting] of [plain!, ...waits]) tally.addOldest(waiting!)
   for (const { rows } of [...keyed!, ...plain!, ...claimed!]) for (const row of rows) await tally.add(row)
   return { ...tally.counts, isPaused: halt![0]!.count > 0 }
+}
+
+/** Counts `range` again without the rows of the keys whose hashes are `skipped`. */
+async function countBetween(
+  store: CountingStore,
+  queue: string,
+  skipped: readonly string[],
+  range: CountedRange,
+  options: ReadOptions | undefined,
+): Promise<CountResult> {
+  const filters = range.filters.map(({ listedBytes: _, ...filter }) => filter)
+  const starts = [range.from, ...skipped.map((hash) => prefixEnd(groupKey(queue, hash))!)]
+  const ends = [...skipped.map((hash) => groupKey(queue, hash)), range.to]
+  const gaps = starts.map((from, at) => ({ from, to: ends[at]!, filters }))
+  const counts: CountResult[number][] = []
+  while (gaps.length > 0) counts.push(...(await countRows(store, gaps.splice(0, RANGES_MAX), options)))
+  return counts
 }
 
 /** Restates `isExpired` and `isDue` for the store. `positionAt` is the offset of the queue position in the keys. */
@@ -123,22 +147,34 @@ class JobTally {
   readonly #store: CountingStore
   readonly #queue: string
   readonly #nowMs: number
+  /** The hashes of the paused keys. */
+  readonly #paused: ReadonlySet<string>
   readonly #options: ReadOptions | undefined
   /** Caches whether each session still exists. */
   readonly #isAliveBySession = new Map<string, boolean>()
   #dueTimes: ReturnType<typeof readDueTimes> | undefined
 
-  constructor(store: CountingStore, queue: string, nowMs: number, options: ReadOptions | undefined) {
+  constructor(
+    store: CountingStore,
+    queue: string,
+    { nowMs, paused }: { readonly nowMs: number; readonly paused: ReadonlySet<string> },
+    options: ReadOptions | undefined,
+  ) {
     this.#store = store
     this.#queue = queue
     this.#nowMs = nowMs
+    this.#paused = paused
     this.#options = options
   }
 
-  addCounted({ count, minimum }: RowCount, untried: RowCount, retrying: RowCount): void {
+  addCounted(waiting: RowCount, untried: RowCount, retrying: RowCount): void {
+    this.counts.waiting += waiting.count
     this.counts.delayed += untried.count + retrying.count
     this.counts.retrying += retrying.count
-    if (minimum !== undefined) this.#addWaiting(count, Number.parseInt(text(minimum), 16))
+  }
+
+  addOldest({ minimum }: RowCount): void {
+    if (minimum !== undefined) this.#addWait(Number.parseInt(text(minimum), 16))
   }
 
   /** Adds a `group`, `job` or `run` row, whose value may be truncated to `PEEK_BYTES`. */
@@ -163,14 +199,17 @@ class JobTally {
     }
     if (kind !== 'run' && isExpired(job, this.#nowMs)) return
     const dueAt = Math.max(position?.dueAt ?? this.#nowMs, debouncedTo ?? 0)
-    if (isDue({ ...job, dueAt }, this.#nowMs)) return this.#addWaiting(1, dueAt)
+    if (isDue({ ...job, dueAt }, this.#nowMs)) {
+      counts.waiting++
+      if (kind !== 'group' || !this.#paused.has(text(row.key).split('\0')[3]!)) this.#addWait(dueAt)
+      return
+    }
     counts.delayed++
     if (job.begun > 0) counts.retrying++
   }
 
-  #addWaiting(count: number, oldestDueAt: number): void {
-    this.counts.waiting += count
-    this.counts.oldestWaitMs = Math.max(this.counts.oldestWaitMs, this.#nowMs - oldestDueAt)
+  #addWait(dueAt: number): void {
+    this.counts.oldestWaitMs = Math.max(this.counts.oldestWaitMs, this.#nowMs - dueAt)
   }
 
   async #isAlive(session: string): Promise<boolean> {

@@ -34,7 +34,7 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
     { text: name },
     ...[counts.waiting, counts.delayed, counts.running].map((count) => ({ text: formatCount(count) })),
     { text: formatCount(counts.failed), tone: counts.failed > 0 ? 'bad' : 'plain' },
-    { text: counts.waiting > 0 ? formatDuration(counts.oldestWaitMs) : '' },
+    { text: counts.oldestWaitMs > 0 ? formatDuration(counts.oldestWaitMs) : '' },
     ...(hasLimits ? [{ text: formatPerKey(perKey) }] : []),
     { text: notesOf(counts), tone: 'warn' },
   ])

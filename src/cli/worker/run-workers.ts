@@ -59,8 +59,9 @@ export function runQueueWorkers(
   return withStore(context, options, 'queue run', (store) => {
     const queue = new Dure(store).queue(name)
     const load = async () => {
-      const { waiting, oldestWaitMs } = await queue.count({ timeoutMs })
-      return waiting > 0 ? oldestWaitMs : undefined
+      // More processes cannot start paused work.
+      const { oldestWaitMs, isPaused } = await queue.count({ timeoutMs })
+      return oldestWaitMs > 0 && !isPaused ? oldestWaitMs : undefined
     }
     return runWorkers(context, { name, given: { DURE_QUEUE: name }, load }, argv, options.processes)
   })

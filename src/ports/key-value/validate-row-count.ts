@@ -8,7 +8,7 @@ import { HEADER_BYTES_MAX } from './row-counter.ts'
 import { validateRange, validateReadOptions } from './validation.ts'
 
 /** These bound the work that a server does for one row. */
-const RANGES_MAX = 16
+export const RANGES_MAX = 16
 const FILTERS_MAX = 8
 const CONDITIONS_MAX = 4
 const TEXT_CHARACTERS_MAX = 64

@@ -37,10 +37,10 @@ export const guarantees = defineGuarantees<History>('key-controls', {
   },
 
   *'nothing starts while its key is at its current concurrency'(history) {
-    for (const { task, attempt, claimed } of startsOf(history)) {
+    for (const { task, attempt, decided } of startsOf(history)) {
       const { key } = task.item.add
       if (key === undefined) continue
-      const limit = Math.max(...limitsIn(history, key, 'concurrency', claimed))
+      const limit = Math.max(...limitsIn(history, key, 'concurrency', decided))
       const running = peersOf(history, task.item)
         .flatMap(attemptsOf)
         .filter(

@@ -157,7 +157,7 @@ export class KeyScheduler {
    * round-robin order. If a commit is refused or fails, its keys stay claimed by this worker for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, batches, onMalformed, onWritten } = this.#dependencies
+    const { queue, writer, batches, holdsBack, onMalformed, onWritten } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
     if (this.#controls.isStale) await this.#controls.refresh()
     const readAtMs = this.#context.runtime.clock.wallMs()
@@ -201,6 +201,10 @@ export class KeyScheduler {
     // One commit writes the job's `run` row and the key's state, so they have the same version.
     const onClaimed = (job: ClaimedJob): void => {
       if (this.#controls.hasOwnRate(job.group!)) Object.assign(job, { hasOwnRate: true })
+      if (holdsBack !== undefined) {
+        const { concurrency = Infinity } = limitsOf(this.#controls.get(hashOf(job.group!)), limits)
+        Object.assign(job, { keyConcurrency: concurrency })
+      }
       start(
         keysWithOneJob.has(job.group)
           ? Object.assign(job, { keyStateVersion: job.version })

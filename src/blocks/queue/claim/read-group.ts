@@ -181,8 +181,13 @@ async function startOldest({ hash, order, dismissalOf }: GroupQuery, group: Grou
   const oldest = await order.oldest(hash, head)
   group.sorted = order.sorted(hash, head.priority) ?? group.sorted
   if (oldest === head) return
-  const dismissal = await dismissalOf(oldest)
   group.startable.pop()
+  if (oldest === undefined) {
+    // The key keeps its turn, in case it is resumed before the commit.
+    group.next = { job: head, needsSlot: false }
+    return
+  }
+  const dismissal = await dismissalOf(oldest)
   if (dismissal === undefined) group.startable.push(oldest)
   else group.dismissed.push(dismissal)
   group.next = { job: head, needsSlot: dismissal === undefined }

@@ -403,3 +403,18 @@ test('the jobs of a crashed worker restart within a limit that was lowered meanw
     await processes.sleep(60_000)
     expect(startsOf('acme').map(({ running }) => running)).toEqual([1, 1, 1, 1])
   }))
+
+test.each([undefined, { concurrency: 8 }])(
+  'with perKey %j, jobs that wait for a quota obey a limit that was lowered after their claim',
+  (perKey) =>
+    inVirtualTime(async (processes) => {
+      const { queue, work, startsOf } = setUp(processes, perKey)
+      await Promise.all(numbers(4).map(() => work(1_500, { unitsPerSecond: 2 })))
+      await queue.addMany(hooksOf('acme', 40))
+      await processes.sleep(3_250)
+      await queue.key('acme').setLimits({ concurrency: 1 })
+      const before = startsOf('acme').length
+      await processes.sleep(120_000)
+      expect([startsOf('acme').length, peakOf(startsOf('acme').slice(before))]).toEqual([40, 1])
+    }),
+)

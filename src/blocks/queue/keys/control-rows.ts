@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { countRows } from '../../../ports/key-value/count-rows.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
   Comparison,
@@ -45,6 +46,17 @@ export const controlRange = (queue: string): KeyRange => partRange(controlQueueO
 /** A copy of a paused key's control, so that listing those keys does not read the others. */
 export const pausedKey = (queue: string, hash: string): Uint8Array =>
   rowKey(controlQueueOf(queue), 'control-paused', hash)
+
+/** Returns the hashes of the paused keys, in ascending order. */
+export async function readPausedHashes(
+  store: Pick<KeyValueStore, 'range' | 'count'>,
+  queue: string,
+  options?: ReadOptions,
+): Promise<string[]> {
+  const { from, to } = partRange(controlQueueOf(queue), 'control-paused')
+  const [paused] = await countRows(store, [{ from, to: to!, filters: [{ listedBytes: 0 }] }], options)
+  return paused![0]!.rows.map(({ key }) => text(key).split('\0').at(-1)!)
+}
 
 export const hasLimits = ({ concurrency, perSecond }: PerKey): boolean =>
   concurrency !== undefined || perSecond !== undefined

@@ -2,10 +2,11 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { stampOf } from '../../core/elapsed-time.ts'
 import { perSecondLimit } from '../../limiter/sliding-window.ts'
+import type { ClaimedJob } from '../claim/claim-writer.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
 import { controlKey, limitsOf, storedControl } from '../keys/control-rows.ts'
 import { hashOf } from '../keys/group-rows.ts'
-import { decodeLimits } from '../keys/key-limits.ts'
+import { decodeLimits, type PerKey } from '../keys/key-limits.ts'
 import { gateWaitMs, putGate, takeStarts } from '../rate-gate.ts'
 
 type Key = string | undefined
@@ -13,7 +14,8 @@ type Key = string | undefined
 /** `perSecond` and `perKey.perSecond` pace claims. These gates pace the starts too, which a limiter may have delayed. */
 interface StartGates {
   readonly comparisons: readonly Comparison[]
-  isPaused(key: Key): boolean
+  /** Whether the job's key has been paused, or has got a lower concurrency, since the claim. */
+  revokes(job: Pick<ClaimedJob, 'group' | 'keyConcurrency'>): boolean
   queueWaitMs(): number
   keyWaitMs(key: Key): number
   take(key: Key): void
@@ -48,7 +50,10 @@ export async function readStartGates(
     gate && gate.taken >= gate.limit.count ? gate.limit.perMs : (gate?.waitMs ?? 0)
   return {
     comparisons: all.map(({ row }) => row),
-    isPaused: (key) => rules[keys.indexOf(key!)]?.isPaused === true,
+    revokes({ group, keyConcurrency = 1 }) {
+      const { isPaused = false, concurrency = Infinity } = rules[keys.indexOf(group!)] ?? {}
+      return isPaused || concurrency < keyConcurrency
+    },
     queueWaitMs: () => waitMs(ofQueue),
     keyWaitMs: (key) => waitMs(ofKey(key)),
     take(key) {
@@ -68,9 +73,8 @@ export async function readStartGates(
   }
 }
 
-interface KeyRules {
+interface KeyRules extends PerKey {
   readonly hash: string
-  readonly perSecond: number | undefined
   readonly isPaused: boolean
 }
 
@@ -86,6 +90,6 @@ async function readKeyRules(
   const perKey = decodeLimits(queue, limits!)
   return hashes.map((hash, at) => {
     const control = storedControl(rows[at]!, controls[at]!)
-    return { hash, perSecond: limitsOf(control, perKey).perSecond, isPaused: control.isPaused }
+    return { ...limitsOf(control, perKey), hash, isPaused: control.isPaused }
   })
 }

@@ -21,7 +21,9 @@ const queueSummary = z.object({
   retrying: z.int().meta({ description: 'The delayed jobs that have had a failed attempt.' }),
   running: z.int(),
   failed: z.int().meta({ description: 'Dead letters.' }),
-  oldest_wait_ms: z.number().meta({ description: 'How long the oldest waiting job has been due.' }),
+  oldest_wait_ms: z
+    .number()
+    .meta({ description: 'How long the oldest waiting job has been due, apart from those of paused keys.' }),
   paused: z.boolean(),
   is_lower_bound: z.boolean().meta({ description: 'Always false, because the counts are exact.' }),
 })

@@ -45,7 +45,7 @@ export const blockLists = {
         READING,
         after,
       ))
-        yield { ...queue, isPart: false, oldestAtMs: queue.waiting > 0 ? nowMs - oldestWaitMs : undefined }
+        yield { ...queue, isPart: false, oldestAtMs: oldestWaitMs > 0 ? nowMs - oldestWaitMs : undefined }
     },
   }),
   topics: list({

@@ -38,7 +38,7 @@ export function QueuePage({ queue }: { readonly queue: string }) {
                     (state) =>
                       [titleOf(state), <JobCount key={state} queue={details} state={state} />] as const,
                   ),
-                  [text.oldestWait, details.waiting > 0 && span(details.oldest_wait_ms)],
+                  [text.oldestWait, details.oldest_wait_ms > 0 && span(details.oldest_wait_ms)],
                   [text.keyConcurrency, details.per_key?.concurrency],
                   [text.keyRate, details.per_key?.per_second],
                 ]}

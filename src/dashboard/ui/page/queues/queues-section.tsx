@@ -42,7 +42,7 @@ function QueueList() {
           {
             title: text.oldestWait,
             kind: 'number',
-            cell: (queue) => queue.waiting > 0 && span(queue.oldest_wait_ms),
+            cell: (queue) => queue.oldest_wait_ms > 0 && span(queue.oldest_wait_ms),
           },
           { title: shellText.value.actions, kind: 'actions', cell: (queue) => <PauseButton queue={queue} /> },
         ]}

@@ -79,7 +79,7 @@ function SagaList() {
           {
             title: text.oldestWait,
             kind: 'number',
-            cell: (saga) => saga.due > 0 && span(saga.oldest_wait_ms),
+            cell: (saga) => saga.oldest_wait_ms > 0 && span(saga.oldest_wait_ms),
           },
           { title: shellText.value.actions, kind: 'actions', cell: (saga) => <SagaPauseButton {...saga} /> },
         ]}
