@@ -53,6 +53,26 @@ test.each([
   },
 )
 
+test.concurrent.for(['key', 'queue'])(
+  'the backlog of a paused %s starts no further process',
+  async (paused) => {
+    const { clock, timer } = nodeTime
+    const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+    await using dure = new Dure(new ReferenceStore(model))
+    const mails = dure.queue('mails')
+    await (paused === 'key' ? mails.key('globex') : mails).pause()
+    await mails.add('to alice', { key: 'globex' })
+    const program = [process.execPath, '-e', 'setInterval(() => {}, 1e6)']
+    const words = ['queue', 'run', 'mails', '--processes', '1-2', '--', ...program]
+    const { stderr } = await runInProcess(['--connect', '127.0.0.1:7001', ...words], {
+      store: () => new ReferenceStore(model),
+      // A second process would start after three seconds.
+      interrupted: AbortSignal.timeout(5_000),
+    })
+    expect(stderr.match(/\d+ process/g)).toEqual(['1 process'])
+  },
+)
+
 test('a program that does not exist is refused before any process starts', async () => {
   const store = () => new ReferenceStore(new ReferenceModel())
   const words = ['queue', 'run', 'mails', '--', '/nowhere/mails']
