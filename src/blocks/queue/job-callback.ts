@@ -27,6 +27,7 @@ export type ForSaga = Pick<JobMetadata, 'callback' | 'failOn' | 'isReplayable'>
 
 /** The internal interface through which transactions and sagas use a queue. */
 export interface JobSource<Data = unknown> extends Participant<Data, JobOptions | undefined> {
+  readonly hasKeyFunction: boolean
   /**
    * Validates a job and builds its rows. `data` is read before this returns, so the caller may mutate it afterwards.
    */

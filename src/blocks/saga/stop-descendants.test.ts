@@ -21,7 +21,7 @@ async function account({ start }: Processes, work: Work, rest: (steps: Steps) =>
     steps.race('in time', { work, late: () => steps.sleep('deadline', 1_000) })
   const child = (steps: Steps) => leave(steps, () => steps.call('d'.repeat(380), dunning, null, detached))
   const jobs = (steps: Steps) =>
-    leave(steps, () => steps.jobs('mail', mails, [1, 2], { delayMs: 10 * HOUR_MS }))
+    leave(steps, () => steps.jobs('mail', mails, [1, 2], { ...detached, delayMs: 10 * HOUR_MS }))
   const invoice = dure.saga('invoice', (steps) => (work === 'grandchild' ? child : jobs)(steps), {
     keepMs: HOUR_MS,
   })

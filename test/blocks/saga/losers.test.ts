@@ -11,6 +11,11 @@ const ways: Readonly<Record<string, Leave>> = {
     await steps.receive('never')
   },
   'its parent returns': (steps, billing) => Promise.race([billing(), steps.receive('leave')]),
+  'its parent continues as new': async (steps, billing) => {
+    await steps.receive('begin')
+    await Promise.race([billing(), steps.receive('leave')])
+    return steps.continueAsNew(null)
+  },
 }
 
 test.for(
@@ -19,7 +24,7 @@ test.for(
       { ifAbandoned: 'stop', state: 'stopped', balance: 2, warnings: 0 },
       { ifAbandoned: 'cancel', state: 'undone', balance: 0, warnings: 0 },
       { ifAbandoned: 'continue', state: 'waiting', balance: 3, warnings: 0 },
-      { ifAbandoned: undefined, state: 'waiting', balance: 3, warnings: 1 },
+      { ifAbandoned: undefined, state: 'undone', balance: 0, warnings: 1 },
     ].map((row) => ({ way, ...row })),
   ),
 )(
@@ -38,11 +43,12 @@ test.for(
     )
     await Promise.all([subscription.work(), member.work()])
     const run = await member.start(null, { id: 'alice' })
+    if (way.endsWith('as new')) await run.send('begin')
     await dure.advance(3 * DAY)
     await run.send('leave')
     await dure.advance(2 * DAY)
     const state = await stateOf(subscription.get('alice/billing'))
-    expect({ state, balance, warnings: logged('child-abandoned').length }).toEqual(expected)
+    expect({ state, balance, warnings: logged('work-abandoned').length }).toEqual(expected)
   },
 )
 

@@ -187,7 +187,7 @@ test.for(Object.keys(waits))('a function that returns while a callback awaits %s
   await using app = await started((steps, dure) => {
     void waits[name]!(steps, dure).then(() => steps.step('mail', bug))
   })
-  expect(app.logger.events()).toEqual(['step-abandoned'])
+  expect(app.logger.events()).toEqual(['step-abandoned', ...(name === 'jobs' ? ['work-abandoned'] : [])])
 })
 
 test('the losers of a race, including a shared deadline, are not logged', async () => {

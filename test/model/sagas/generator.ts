@@ -112,7 +112,7 @@ const leaf = fc.oneof(
       { maxLength: 3 },
     ),
     undo,
-    options: options<Omit<JobsOptions, 'undo' | 'handlerTimeoutMs'>>(
+    options: options<Omit<JobsOptions, 'handlerTimeoutMs' | 'ifAbandoned' | 'undo'>>(
       {
         allSettled: [true],
         delayMs: [1_500],

@@ -20,6 +20,8 @@ export interface Branch {
   readonly steps: string[]
   /** The turns of `steps.messages` whose messages it is handling. */
   readonly openMessages: Set<string>
+  /** Whether it has lost a race that will not be reopened, so that `ifAbandoned` applies to its calls. */
+  isAbandoned?: boolean
 }
 
 /** A call of `dure.lock` by the saga function itself, outside any step. */
@@ -72,9 +74,9 @@ export interface PendingCall {
   isBranch?: boolean
   /** Whether it is a turn of a `steps.messages` loop. */
   isTurn?: boolean
-  /** For `steps.call`: its option, and the work that applies it. */
+  /** For `steps.call` and `steps.jobs`: the option, and the latest write of the step. */
   ifAbandoned?: ChildOptions['ifAbandoned']
-  abandoning?: Promise<void>
+  writing?: Promise<void>
   /** Whether the function made the call after its run had ended or was suspended. */
   readonly isLate: boolean
 }

@@ -2,7 +2,7 @@ import { participantOf } from '../../transaction/participant.ts'
 import { compensateChild } from '../attempt/compensate-child.ts'
 import { findChild, hasChildEnded, parentOf } from '../attempt/find-child.ts'
 import { resultOf } from '../attempt/step-result.ts'
-import { hasLost, type PendingCall } from '../execution/call-frame.ts'
+import type { PendingCall } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { SagaHandle } from '../start.ts'
@@ -12,7 +12,7 @@ import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { withChild } from '../storage/step-transitions.ts'
-import { abandonChild } from './abandon-child.ts'
+import { abandon, isAbandoned } from './abandon.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkChild, compensationOf } from './check-steps.ts'
 import { expectReplies, keptInboxFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
@@ -44,8 +44,8 @@ export function callChild<Input, Result>(
     if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'single')) return never()
     if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
     // A replay completes an abandonment that a crash has interrupted.
-    if (existing !== undefined && hasLost(call.frame.branch))
-      await scheduler.write(call, () => abandonChild(scheduler, call))
+    if (existing !== undefined && isAbandoned(call))
+      await scheduler.write(call, () => abandon(scheduler, call))
     const record = await startChild(scheduler, call, existing, kind, input)
     if (!scheduler.isDryRun && keptInboxFor(scheduler.journal, name) !== undefined)
       await scheduler.write(call, () => releaseKeptMessages(scheduler.journal, name))
@@ -108,7 +108,8 @@ async function startChild(
     const hasStarted = found !== undefined && (found.exists || hasChildEnded(journal, step))
     if (hasStarted) return withChild(await scheduler.begin(call, record, fields), child)
     if (created.status === 'rejected') throw created.reason
-    record = withChild(await scheduler.begin(call, record, { ...fields, child }), child)
+    const ifAbandoned = call.ifAbandoned ?? 'cancel'
+    record = withChild(await scheduler.begin(call, record, { ...fields, child, ifAbandoned }), child)
     const kept = keptInboxFor(journal, step)
     const { run, input: encoded } = created.value
     const start = withFirstInbox(startOf(kind.name, child.id, run, encoded), kind.name, kept)
@@ -116,7 +117,7 @@ async function startChild(
     const isTaken = await request(() => startSaga(kind, start, { holding: journal.claimed.claim }))
     if (isTaken) continue
     // The branch may have lost while the child was being started.
-    if (hasLost(call.frame.branch)) await scheduler.write(call, () => abandonChild(scheduler, call))
+    if (isAbandoned(call)) await scheduler.write(call, () => abandon(scheduler, call))
     return record
   }
 }

@@ -1,13 +1,13 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { endEventTime } from '../execution/agenda.ts'
-import { type Branch, frames, type PendingCall, type Race, withOuter } from '../execution/call-frame.ts'
+import { type Branch, frames, type PendingCall, type Race } from '../execution/call-frame.ts'
 import { never } from '../execution/in-flight.ts'
 import { awaitedLater } from '../execution/late-awaits.ts'
 import { originOf } from '../execution/replay-failure.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Winner } from '../steps.ts'
 import { mayHaveEffect } from '../storage/saga-rows.ts'
-import { abandonChild } from './abandon-child.ts'
+import { abandonBranches } from './abandon.ts'
 import { checkRace } from './check-steps.ts'
 
 /** Implements `steps.race`. Its branches get their events in the one order of the run, so the first to end wins. */
@@ -38,11 +38,19 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (winner === undefined) {
       await decide(scheduler, call, race, values)
       if (scheduler.isLive) warnOfLateStart(scheduler, race, branches)
-      for (const branch of branches) if (branch.key !== race.winner) await leaveLoser(scheduler, branch)
+      for (const branch of branches) if (branch.key !== race.winner) warnOfLoser(scheduler, branch)
     }
     const value = values.get(race.winner!)
     const [settled] = await Promise.allSettled([value])
     if (settled.status === 'rejected') scheduler.failedRaces.set(name, settled.reason)
+    const losers = branches.filter(({ key }) => key !== race.winner)
+    // An error of the function reopens the race unless it is caught, so the losers keep their work until then.
+    if (settled.status === 'rejected' && originOf(settled.reason) !== 'step')
+      scheduler.onHandled.set(name, () => void abandonBranches(scheduler, losers))
+    else {
+      const abandoning = abandonBranches(scheduler, losers)
+      if (abandoning && winner === undefined) await abandoning
+    }
     // On replay, parallel steps (including this race) return in their recorded completion order. Reserve the race's
     // place in that order only after its winning branch has finished. Otherwise the branch's steps could wait for the
     // race while the race waits for them.
@@ -134,9 +142,8 @@ function warnOfLateStart(
   )
 }
 
-/** Deals with what a branch that has just lost leaves behind: its children, and the messages that it gives back. */
-async function leaveLoser(scheduler: StepScheduler, branch: Branch): Promise<void> {
-  const { journal, calls, isLive } = scheduler
+/** Warns if a branch that has just lost gives back a message that it has acted on, or leaves one half handled. */
+function warnOfLoser({ journal, calls, isLive }: StepScheduler, branch: Branch): void {
   if (!isLive) return
   // A handler that is still running may have no record yet.
   const hasEffect = (step: string): boolean =>
@@ -155,7 +162,4 @@ async function leaveLoser(scheduler: StepScheduler, branch: Branch): Promise<voi
       step,
       `the branch ${branch.key} has lost the race ${branch.race.name} while it was handling the message of the step ${step}, so the rest of the loop's body does not run: move the steps that must complete behind the race`,
     )
-  for (const call of calls.pending)
-    if (journal.steps.get(call.name)?.child && withOuter(call.frame.branch).includes(branch))
-      await scheduler.write(call, () => abandonChild(scheduler, call))
 }

@@ -6,18 +6,15 @@ import { readPages } from '../../core/rows/read-pages.ts'
 import { isCompensated } from '../../core/rows/saga-runs.ts'
 import { decodeLetter } from '../../queue/dead-letter/dead-letter-rows.ts'
 import { resolveInOrder } from '../../queue/dead-letter/resolve-dead-letters.ts'
-import { decodeLocator } from '../../queue/find-job.ts'
 import { rowKey as queueKey } from '../../queue/job-rows.ts'
 import { readStep } from './decode-rows.ts'
 import { jobIdPrefix } from './fan-out.ts'
-import { lastPartOf } from './run-index.ts'
 import { type JobsRecord, logRange, type RunRecord, stepOf } from './saga-rows.ts'
 
 // A job of a compensated `steps.jobs` must not run again, so its dead letter is deleted with the step's record. A dead
 // letter names no run if a release before 0.5 wrote it, or if its job has `isReplayable`. Such a dead letter stays.
 
 const PAGE_ROWS = 32
-const LOCATORS_PER_PAGE = 1_000
 
 export async function discardDeadJobs(context: BlockContext, { queue, token }: JobsRecord): Promise<void> {
   const range = prefixRange(queueKey(queue, 'dead', `${jobIdPrefix(token)}-`))
@@ -42,17 +39,6 @@ export async function discardDeadJobsOfRun(
   const fanOuts: JobsRecord[] = []
   for await (const row of context.store.range(logRange(saga, id))) fanOuts.push(...jobsIn(row))
   for (const jobs of fanOuts) await discardDeadJobs(context, jobs)
-}
-
-/** Cancels the step's jobs that an operator has replayed. The step has counted them as ended, so it has to look for them. */
-export async function cancelReplayedJobs(
-  { store }: BlockContext,
-  { queue, token }: JobsRecord,
-  cancel: (id: string) => Promise<unknown>,
-): Promise<void> {
-  const locators = prefixRange(queueKey(queue, 'used', `${jobIdPrefix(token)}-`))
-  for await (const page of readPages(store, locators, { limit: LOCATORS_PER_PAGE }))
-    for (const row of page) if (!decodeLocator(row).hasEnded) await cancel(lastPartOf(row.key))
 }
 
 function jobsIn(row: StoredRow): JobsRecord[] {

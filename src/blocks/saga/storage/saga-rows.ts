@@ -311,7 +311,8 @@ export interface StepRecord extends Sealed {
   /** The name of the message that a branch of `steps.race` waits for. */
   readonly racesFor?: string
   readonly jobs?: JobsRecord
-  /** Whether `ifAbandoned` has been applied to the child. */
+  /** The policy with which a child or jobs were started, and whether it has been applied. Without one, they continue. */
+  readonly ifAbandoned?: 'cancel' | 'continue' | 'stop'
   readonly isAbandoned?: true
   /** The child saga of `steps.call`. */
   readonly child?: { readonly saga: string; readonly id: string }

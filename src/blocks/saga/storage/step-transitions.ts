@@ -180,7 +180,7 @@ export const withMessageConsumed = (record: StepRecord): StepRecord =>
 export const withChild = (record: StepRecord, child: StepRecord['child']): StepRecord =>
   changed(record, { child })
 
-export const withChildAbandoned = (record: StepRecord): StepRecord => changed(record, { isAbandoned: true })
+export const withAbandoned = (record: StepRecord): StepRecord => changed(record, { isAbandoned: true })
 
 export const withJobs = (record: StepRecord, jobs: JobsRecord): StepRecord => changed(record, { jobs })
 

@@ -11,7 +11,7 @@ import type { ExecutionOptions } from '../execution/execution-options.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
 import type { ReplayFailure } from '../execution/replay-failure.ts'
 import { StepScheduler } from '../execution/step-scheduler.ts'
-import { abandonChild } from '../step/abandon-child.ts'
+import { abandon } from '../step/abandon.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
@@ -162,9 +162,9 @@ export class Execution implements Steps {
     return [...compensations.keys()].slice(Math.min(compensations.size, ...counts))
   }
 
-  /** Applies `ifAbandoned` to the children that a function which has returned leaves behind. */
-  async abandonChildren(): Promise<void> {
-    for (const call of this.#scheduler.calls.pending) await abandonChild(this.#scheduler, call)
+  /** Applies `ifAbandoned` to the children and jobs that a function which has returned leaves behind. */
+  async abandonPending(): Promise<void> {
+    for (const call of this.#scheduler.calls.pending) await abandon(this.#scheduler, call)
   }
 
   /**

@@ -341,7 +341,7 @@ export class SagaRunner {
     if (forgotten !== undefined) return this.#stuck.awaitCode(journal, forgotten.reason)
     if ('error' in returned)
       return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)
-    await execution.abandonChildren()
+    await execution.abandonPending()
     if (!('nextInput' in returned)) return this.#end(journal, 'done', utf8(returned.json))
     await execution.refuseOpenQuestions()
     return startNextGeneration(this.#context, journal, returned.nextInput)
