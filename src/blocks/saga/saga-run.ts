@@ -56,7 +56,7 @@ export interface RetrySagaOptions extends CallOptions {
   /** With `from`: the run and its new children get the messages of those steps again, in order. By default they are dropped, with a warning. */
   readonly keepMessages?: boolean | undefined
   /**
-   * Lets changed code fail the run, end it or begin a new wait before it is back where the run had stopped, and skip the
+   * Lets changed code fail the run, end it or begin a new step before it is back where the run had stopped, and skip the
    * handled messages that its loops no longer list.
    */
   readonly acceptChanges?: boolean | undefined

@@ -27,10 +27,8 @@ async function shippedOrder() {
 }
 
 const rewrites: Readonly<Record<string, readonly [edit: Edit, report: string]>> = {
-  'a step that fails': [
-    (steps) => steps.step('check stock', () => fail('sold out'), { onError: () => 'fail' }),
-    'fails (',
-  ],
+  'a step': [(steps) => steps.step('check stock', () => fail('sold out')), 'begins the new step check stock'],
+  'a race': [(steps) => steps.race('first', { now: () => 1 }), 'decides the race first'],
   'a sleep': [(steps) => steps.sleep('cool off', 1_000), 'begins the new step cool off'],
   'a wait for a message': [(steps) => steps.receive('approval'), 'begins the new step approval'],
   'an early return': [async () => 'return', 'returns'],
@@ -75,14 +73,14 @@ test('an operator can accept that a stuck run ends early', async () => {
   expect(await run.result({ waitMs: 0 })).toBe('returned early')
 })
 
-test('an added plain step runs once, and checkReplay lists it without running it', async () => {
+test('an added step runs once after acceptChanges', async () => {
   const { dure, deploy, order, run, effects } = await shippedOrder()
   const saga = await deploy(order((steps) => steps.step('audit', () => effects.push('audit'))))
-  expect((await saga.checkReplay()).problems).toMatchObject([
-    { id: 'a', step: 'audit', reason: expect.stringContaining('would run') },
-  ])
-  expect(effects).toEqual(['pay', 'ship'])
+  expect((await saga.checkReplay()).problems).toMatchObject([{ id: 'a', step: 'audit' }])
   await dure.advance(2 * HOUR)
+  expect(effects).toEqual(['pay', 'ship'])
+  await run.retry({ acceptChanges: true })
+  await dure.advance(MINUTE)
   expect([await stateOf(run), effects]).toEqual(['done', ['pay', 'ship', 'audit', 'review']])
 })
 
@@ -193,24 +191,6 @@ test('a rollback holds a run that has taken a patched branch, before the old bra
   expect([await stateOf(run), charges]).toEqual(['done', ['order/a/pay v2']])
 })
 
-test('a rollback frees a run whose added step has an undo and failed with a business error', async () => {
-  class SoldOut extends Error {}
-  const { dure, deploy } = await releases({ undoOn: [SoldOut] })
-  const order =
-    (isNew: boolean): Body =>
-    async (steps) => {
-      if (isNew) await steps.step('reserve', () => Promise.reject(new SoldOut()), { undo() {} })
-      await steps.sleep('delivery', HOUR)
-    }
-  const run = await (await deploy(order(false))).start(0, { id: 'a' })
-  await dure.advance(MINUTE)
-  await deploy(order(true))
-  await dure.advance(2 * HOUR)
-  await deploy(order(false))
-  await dure.advance(5 * MINUTE)
-  expect(await stateOf(run)).toBe('done')
-})
-
 test('a retry does not let steps.patched lead a run around its failed step', async () => {
   const { dure, deploy } = await releases({ onError: () => 'stuck' })
   const keys = new Set<string>()
@@ -260,9 +240,12 @@ async function withoutWait(wait: Edit, edit: Edit) {
   return [await stateOf(run), mails]
 }
 
-test.for(Object.keys(waits))('a run that has gone on past a removed %s can end', async (name) => {
-  expect(await withoutWait(waits[name]!, async () => {})).toEqual(['done', ['welcome', 'tips']])
-})
+test.for(Object.keys(waits))(
+  'a run that stands at a removed %s is stuck before its next step',
+  async (name) => {
+    expect(await withoutWait(waits[name]!, async () => {})).toEqual(['stuck', ['welcome']])
+  },
+)
 
 test('a return in place of the current wait holds the run, because the run has not passed that wait', async () => {
   expect(await withoutWait(waits.sleep!, async () => 'return')).toEqual(['stuck', ['welcome']])

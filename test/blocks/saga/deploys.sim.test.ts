@@ -99,22 +99,16 @@ test.for(['retry', 'cancel'] as const)(
   },
 )
 
-test.for([false, true])(
-  'a compensation skips steps that were added before it (result used: %s)',
-  async (isUsed) => {
-    await using app = await suspended()
-    await app.deploy(async (steps, embed) => {
-      const count = await steps.step('added', () => app.calls.push('added'), { undo: bug })
-      await steps.race('race', { sent: () => steps.receive('go'), late: () => steps.sleep('late', DAY) })
-      return isUsed && count > 0 ? 'counted' : good(steps, embed)
-    })
-    await app.run.cancel()
-    await app.dure.advance(30_000)
-    expect([(await app.run.state())?.state, ...app.calls]).toEqual(
-      isUsed ? ['stuck', 'embed'] : ['undone', 'embed', 'undo'],
-    )
-  },
-)
+test('a compensation gets past steps that were added behind steps.patched', async () => {
+  await using app = await suspended()
+  await app.deploy(async (steps, embed) => {
+    if (await steps.patched('added')) await steps.step('added', () => app.calls.push('added'), { undo: bug })
+    return good(steps, embed)
+  })
+  await app.run.cancel()
+  await app.dure.advance(1_000)
+  expect([(await app.run.state())?.state, ...app.calls]).toEqual(['undone', 'embed', 'undo'])
+})
 
 test('a run is compensated for an error after its wait, although a step was removed', async () => {
   await using app = await suspended()
@@ -147,6 +141,7 @@ test.for([false, true])(
       (schema: z.ZodType): Body =>
       async (steps, embed) => {
         await embed()
+        await steps.step('optional', () => 1).catch(() => 'skipped')
         const sent = () => steps.receive('approval', { schema })
         return isRace
           ? (await steps.race('race', { sent, late: () => steps.sleep('late', DAY) })).value

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import type { Steps } from '../../../src/entries/index.ts'
-import { DAY, HOUR } from '../../support/virtual-dure.ts'
+import { DAY, HOUR, MINUTE } from '../../support/virtual-dure.ts'
 import { startLoop } from './loops.ts'
 
 const cart =
@@ -85,21 +85,20 @@ test('a message that old code has left is offered again', async () => {
   expect((await state()).waitsFor).toEqual(['changes 2'])
 })
 
-test.each([true, false])(
-  'a return in place of the current wait is logged (in stock: %s)',
-  async (isInStock) => {
-    const order = (checksStock: boolean) => async (steps: Steps) => {
-      await steps.step('pay', () => {})
-      if (checksStock && !(await steps.step('stock', () => isInStock))) return
-      await steps.sleep('time to withdraw', HOUR)
-    }
-    const { dure, settle, deploy, logged } = await startLoop(order(false))
-    await settle()
-    await deploy(order(true))
-    await dure.advance(DAY)
-    expect(logged('wait-abandoned').map(({ step }) => step)).toEqual(isInStock ? [] : ['time to withdraw'])
-  },
-)
+test('a branch that returns early does not decide its race in the past of a run', async () => {
+  const { dure, send, deploy, state } = await startLoop(inRace(before))
+  await send('add tv', 'add tea')
+  await deploy(inRace((steps) => steps.messages('changes', ['add'])[Symbol.asyncIterator]().next()))
+  await send('add cup')
+  await dure.advance(10 * MINUTE)
+  expect(await state()).toMatchObject({
+    state: 'stuck',
+    error: expect.stringContaining('decides the race life'),
+  })
+  await deploy(inRace(before))
+  await send('checkout')
+  expect((await state()).result).toEqual({ name: 'loop', value: ['add tv', 'add tea', 'add cup'] })
+})
 
 test('an accepted early end names the messages that it drops', async () => {
   const { send, deploy, run, logged } = await startLoop(before)

@@ -70,7 +70,7 @@ test('a step that ran beside the failed one does not prevent a retry', async () 
   expect(await run.result({ waitMs: 0 })).toEqual([true, 'sent'])
 })
 
-test('a retry accepts a fix that replaces the failed step', async () => {
+test('a fix that replaces the failed step needs acceptChanges, because that step may have had its effect', async () => {
   const { dure, deploy } = await releases({ onError: () => 'stuck' })
   const order = (name: string, ship: () => string) => (steps: Steps) =>
     steps.step('pay', () => 1).then(() => steps.step(name, ship, { attempts: 1 }))
@@ -78,6 +78,9 @@ test('a retry accepts a fix that replaces the failed step', async () => {
   await dure.advance(MINUTE)
   await deploy(order('ship by post', () => 'shipped'))
   await run.retry()
+  await dure.advance(MINUTE)
+  expect((await run.state())?.error).toContain('begins the new step ship by post')
+  await run.retry({ acceptChanges: true })
   await dure.advance(MINUTE)
   expect(await run.result({ waitMs: 0 })).toBe('shipped')
 })

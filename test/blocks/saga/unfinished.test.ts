@@ -66,13 +66,12 @@ test.for([true, false])('timers stop when the function ends (throws: %s)', async
 const added: Record<string, (steps: Steps, dure: TestDure) => Promise<unknown>> = {
   'a sleep': (steps) => steps.sleep('added', 60 * MINUTE),
   'a receive': (steps) => steps.receive('added'),
-  'a failed step': (steps) => steps.step('added', bug, { attempts: 1, undo: () => {} }),
-  'a retrying step': (steps) => steps.step('added', bug, { backoffMs: 60 * MINUTE }),
+  'a step': (steps) => steps.step('added', bug, { undo: bug }),
   'a fan-out': (steps, dure) => steps.jobs('added', dure.queue('q'), [1]),
 }
 
 test.for(Object.keys(added))(
-  'a saga is compensated even if a deploy has added %s before the completed step',
+  'a compensation waits for a rollback if a deploy has added %s before the completed step',
   async (name) => {
     let isNew = false
     let refunds = 0
@@ -86,58 +85,12 @@ test.for(Object.keys(added))(
     await app.dure.advance(2 * MINUTE)
     await app.run.cancel()
     await app.dure.advance(MINUTE)
-    expect([(await app.run.state())?.state, refunds]).toEqual(['undone', 1])
-  },
-)
-
-test('a compensation replays the failure of an added step that the function has handled', async () => {
-  let release = 1
-  await using app = await started(async (steps) => {
-    if (release > 1)
-      await steps
-        .step('card', bug, { attempts: 1 })
-        .catch(() => steps.step('invoice', () => {}, { undo: () => {} }))
-    if (release > 2) await steps.step('audit', bug)
-    await steps.step('ship', () => {}, { undo: () => {} })
-    await steps.sleep('wait', MINUTE)
-    await steps.receive('delivery')
-  })
-  release++
-  await app.restartWorker()
-  await app.dure.advance(2 * MINUTE)
-  release++
-  await app.run.cancel()
-  await app.dure.advance(MINUTE)
-  expect(await app.run.state()).toMatchObject({ state: 'undone' })
-})
-
-test.for([
-  ['another added step fails', false, ['invoice', 'ship by invoice']],
-  ['the fallback rethrows', true, ['invoice', expect.stringContaining('ship')]],
-] as const)(
-  'cancelling a run that is stuck because %s compensates the fallback of its added step',
-  async ([, rethrows, expected]) => {
-    const undone: string[] = []
-    let isNew = false
-    await using app = await started(async (steps) => {
-      let payment = 'card'
-      if (isNew) {
-        await steps.step('card', bug, { attempts: 1 }).catch(async (error) => {
-          payment = await steps.step('invoice', () => 'invoice', { undo: () => undone.push('invoice') })
-          if (rethrows) throw error
-        })
-        await steps.step('audit', bug, { attempts: 1 })
-      }
-      await steps.step('ship', () => {}, { undo: () => undone.push(`ship by ${payment}`) })
-      await steps.sleep('wait', MINUTE)
-    })
-    isNew = true
-    await app.restartWorker()
+    const { state, error } = (await app.run.state())!
+    expect([state, refunds]).toEqual(['stuck', 0])
+    expect(error).toContain('the compensation stops at the new step added before it is back at the step pay')
+    isNew = false
     await app.dure.advance(2 * MINUTE)
-    expect([(await app.run.state())?.state, undone]).toEqual(['stuck', []])
-    await app.run.cancel()
-    await app.dure.advance(MINUTE)
-    expect([(await app.run.state())?.state, undone]).toEqual(['undone', expected])
+    expect([(await app.run.state())?.state, refunds]).toEqual(['undone', 1])
   },
 )
 
@@ -248,16 +201,4 @@ test.for([
   await app.dure.advance(5 * MINUTE)
   if (after === 'receive') await app.run.send('a').then(() => app.dure.drain())
   expect(await app.run.state()).toMatchObject({ state: 'done' })
-})
-
-test('an undo that was added after its step had ended is logged', async () => {
-  let options = {}
-  await using app = await started(async (steps) => {
-    await steps.step('pay', () => {}, options)
-    await steps.sleep('wait', MINUTE)
-  })
-  options = { undo: bug }
-  await app.restartWorker()
-  await app.dure.advance(MINUTE)
-  expect(app.logger.events()).toEqual(['step-skipped'])
 })

@@ -233,11 +233,12 @@ class SagaEditsApplication implements Application<Operation> {
     const hasCleanup = run.journal.some((name) => name.endsWith('refund'))
     const from =
       step === undefined || !state.awaitsRepair ? undefined : pick(run.journal, hasCleanup ? 0 : step)
-    // A plain retry accepts code that replaces the failed step.
+    // A plain retry accepts code that ends the run in place of the failed step.
     const failed = state.steps
       .filter((each) => each.state === 'failed')
       .map(({ name }) => positionOf(name) - 0.5)
     run.acceptedFrom = acceptChanges ? -Infinity : Math.min(run.acceptedFrom, ...failed)
+    run.hasAcceptedChanges ||= acceptChanges
     run.isRewound ||= from !== undefined
     this.#world.log(
       `${run.id} is retried from ${from ?? 'where it is'}${acceptChanges ? ', accepting changes' : ''}`,

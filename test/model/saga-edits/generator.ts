@@ -45,7 +45,7 @@ const edit = record({
     variant(2, 'remove', {}),
     variant(2, 'rename', {}),
   ),
-  /** The statement that is removed or renamed, or before which the others are inserted. */
+  /** The statement that is removed or renamed, or before which the others are inserted. From 6 on, only its first branch is renamed. */
   at: reference,
   isPatched: fc.constantFrom(false, false, true),
 })

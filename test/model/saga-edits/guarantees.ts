@@ -1,7 +1,5 @@
 import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
-import { type History, overtaking, positionOf } from './history.ts'
-
-const isWait = (name: string): boolean => /(sleep|receive|child|jobs)( renamed)?$/.test(name)
+import { type History, originalOf, overtaking, positionOf } from './history.ts'
 
 export const guarantees = defineGuarantees<History>('saga-edits', {
   *'no edit compensates, ends or continues a run that has passed it'({ endings, world }) {
@@ -13,14 +11,24 @@ export const guarantees = defineGuarantees<History>('saga-edits', {
     }
   },
 
-  *'no edit begins a wait in the past of a run'({ runs, world }) {
-    for (const { id, journal, acceptedFrom } of runs)
-      for (const name of journal.filter(isWait)) {
+  *'no edit begins a step in the past of a run'({ runs, world }) {
+    for (const { id, journal, hasAcceptedChanges } of runs)
+      for (const name of hasAcceptedChanges ? [] : journal) {
         const later = overtaking(name, journal)
-        if (!(positionOf(name) < acceptedFrom)) continue
         if (world.releases.size > 1) yield APPLIED
         if (later) yield `${id} began ${name} after ${later}`
       }
+  },
+
+  *'no recorded step has its effect again under another name'({ attempts }) {
+    for (const { run, step } of attempts) {
+      const { id, journal, hasAcceptedChanges, isRewound } = run
+      // The journal that was last observed may have steps that `retry({ from })` has since deleted.
+      if (hasAcceptedChanges || isRewound) continue
+      const twin = journal.find((name) => name !== step && originalOf(name) === originalOf(step))
+      if (journal.some((name) => name !== originalOf(name)) || step !== originalOf(step)) yield APPLIED
+      if (twin) yield `${id} ran ${step} after ${twin}`
+    }
   },
 
   *'checkReplay predicts each hold'({ holds }) {
@@ -28,16 +36,6 @@ export const guarantees = defineGuarantees<History>('saga-edits', {
       if (run.prediction === undefined) continue
       yield APPLIED
       if (run.prediction.problem === undefined) yield `${run.id} is held: ${reason}`
-    }
-  },
-
-  *'checkReplay predicts each step that runs in the past of a run'({ attempts }) {
-    for (const { run, step } of attempts) {
-      const { problem, journal = [] } = run.prediction ?? {}
-      if (problem !== undefined || run.isRewound || journal.includes(step)) continue
-      if (journal.length > 0) yield APPLIED
-      const later = overtaking(step, journal)
-      if (later) yield `${run.id} ran ${step} after ${later}`
     }
   },
 

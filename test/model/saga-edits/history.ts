@@ -12,6 +12,9 @@ export const positionOf = (name: string): number => Number.parseFloat(name)
 export const nameOf = (at: number, { kind }: Statement): string => `${at} ${kind}`
 export const branchOf = (name: string, at: number, { kind }: Statement): string => `${name} ${at} ${kind}`
 
+/** The name of a step before an edit renamed it, or its statement. */
+export const originalOf = (name: string): string => name.replace(' renamed', '')
+
 /** A step of a later statement that had begun before this name did. */
 export function overtaking(name: string, journal: Journal): string | undefined {
   const before = journal.includes(name) ? journal.slice(0, journal.indexOf(name)) : journal
@@ -70,8 +73,10 @@ export interface Run {
   continuation?: Ending
   /** Undefined during a rolling deploy. */
   prediction: Prediction | undefined
-  /** From this position on, an operator has allowed new code to differ from the run's past. */
+  /** From this position on, an operator has allowed new code to end the run in its past. */
   acceptedFrom: number
+  /** Only that lets a new step run in the run's past. */
+  hasAcceptedChanges?: boolean
   isRewound?: boolean
   isCancelled?: boolean
   stoppedAtMs?: number

@@ -74,7 +74,7 @@ export class SagaCode {
       switch (change?.kind) {
         case 'add': {
           const step = `${added} ${change.leaf.kind}`
-          effects.push(...(await this.#execute(steps, { ...input, step }, change.leaf, change.declines)))
+          effects.push(...(await this.#execute(steps, { ...input, step }, change.leaf, change)))
           break
         }
         case 'throw':
@@ -88,9 +88,11 @@ export class SagaCode {
         case 'remove':
           continue
       }
-      const step = `${nameOf(at, statement)}${change?.kind === 'rename' ? ' renamed' : ''}`
+      const isRenamed = change?.kind === 'rename'
+      const renamesBranch = isRenamed && 'branches' in statement && this.#edit!.at >= 6
+      const step = `${nameOf(at, statement)}${isRenamed && !renamesBranch ? ' renamed' : ''}`
       try {
-        effects.push(...(await this.#execute(steps, { ...input, step }, statement)))
+        effects.push(...(await this.#execute(steps, { ...input, step }, statement, { renamesBranch })))
       } catch (error) {
         if (statement.kind === 'step with cleanup') await this.#refund(steps, run, step, effects[0])
         throw error
@@ -105,10 +107,17 @@ export class SagaCode {
     return !edit.isPatched || (await steps.patched(`${edit.change.kind} at ${at}`)) ? edit.change : undefined
   }
 
-  async #execute(steps: Steps, task: Task, statement: Statement, declines = false): Promise<string[]> {
+  async #execute(
+    steps: Steps,
+    task: Task,
+    statement: Statement,
+    { declines = false, renamesBranch = false } = {},
+  ): Promise<string[]> {
     const { step } = task
-    const branch = (each: Statement, at: number) => () =>
-      this.#execute(steps, { ...task, step: branchOf(step, at, each) }, each)
+    const branch = (each: Statement, at: number) => () => {
+      const name = `${branchOf(step, at, each)}${renamesBranch && at === 0 ? ' renamed' : ''}`
+      return this.#execute(steps, { ...task, step: name }, each)
+    }
     switch (statement.kind) {
       case 'step':
       case 'step with cleanup':

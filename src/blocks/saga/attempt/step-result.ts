@@ -78,20 +78,6 @@ export async function resultOf<Result>(
 export const originalOf = (details: ErrorDetails): ErrorDetails =>
   details.code === 'step-failed' && details.cause !== undefined ? originalOf(details.cause) : details
 
-/** Stands in for the result of a step that never ran. Any use throws, so that no compensation works with a wrong value. */
-export function missingResult(name: string): unknown {
-  const refuse = (): never => {
-    throw new DureError(
-      'invalid',
-      `the step ${name} never ran in this saga, so its result cannot be used to compensate it`,
-    )
-  }
-  return new Proxy(
-    {},
-    { get: (_, field) => (field === 'then' ? undefined : refuse()), has: refuse, ownKeys: refuse },
-  )
-}
-
 /** The result of a saga function, encoded for its `end` row, or the error that prevents storing it. */
 export type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
 

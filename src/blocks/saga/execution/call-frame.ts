@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ChildOptions } from '../steps.ts'
 import type { ClaimedSaga } from '../storage/claimed-saga.ts'
+import type { Position } from './stop-point.ts'
 
 export interface Race {
   readonly name: string
@@ -72,6 +73,10 @@ export interface PendingCall {
   isShared?: boolean
   /** Whether its promise is all that its branch returns, so that no code of the branch waits for it. */
   isBranch?: boolean
+  /** Whether it is a `steps.race`, which has no record until it is decided. */
+  isRace?: boolean
+  /** How far the replay had got when the function made the call. */
+  position?: Position
   /** Whether it is a turn of a `steps.messages` loop. */
   isTurn?: boolean
   /** For `steps.call` and `steps.jobs`: the option, and the latest write of the step. */

@@ -23,8 +23,6 @@ export type Mode =
 export interface CompensationMode {
   readonly kind: 'compensation'
   readonly needed: readonly string[]
-  /** If set, these steps, and those without a record, return at once with a result that throws when used. */
-  readonly skipped?: readonly string[] | undefined
   /** Whether the compensations are only checked, so that no lock is taken. */
   readonly isDryRun?: boolean | undefined
 }

@@ -17,6 +17,7 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
   functions: Branches,
 ): Promise<Winner<Branches>> {
   const run = async (call: PendingCall): Promise<Winner<Branches>> => {
+    call.isRace = true
     if (!scheduler.journal.steps.has(name)) checkRace(name, functions)
     const existing = scheduler.register(call)
     const winner = (existing?.end as { readonly result?: string } | undefined)?.result
@@ -57,7 +58,7 @@ export function raceStep<const Branches extends Readonly<Record<string, () => un
     if (winner !== undefined) scheduler.timelines.of(call).replay(call, existing!)
     return { name: race.winner, value: await value } as Winner<Branches>
   }
-  return scheduler.track(name, run, true)
+  return scheduler.track(name, run)
 }
 
 function runBranch(
@@ -111,7 +112,9 @@ async function decide(
       )
     }
   })
-  if (scheduler.skipsAdded) return
+  // The record of the decision would become the stop point.
+  const held = call.frame.handler ? undefined : scheduler.holdInPast(call, scheduler.stopPoint.position)
+  if (held !== undefined) await held
   const endedAt = scheduler.nowMs()
   const timeline = scheduler.timelines.of(call)
   const ended = {

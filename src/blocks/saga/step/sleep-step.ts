@@ -42,9 +42,8 @@ function hasReturned(scheduler: StepScheduler, call: PendingCall, sleep: StepRec
   // (whose records have no `kind`) did not record the end; such a sleep has ended if it was due before the race was
   // decided.
   if (lost !== undefined) return kind === undefined && untilMs <= (lost.race.decidedAtMs ?? 0)
-  // New code may have put this sleep before steps that need compensation.
-  const maySkip = scheduler.isReplayOnly && (scheduler.skipsAdded || kind === undefined)
-  if (maySkip && !scheduler.hasAllCompensations) return true
+  // Those records do not show either that a sleep had ended before the steps that need compensation.
+  if (scheduler.isReplayOnly && kind === undefined && !scheduler.hasAllCompensations) return true
   return !isRacing(call.frame.branch) && scheduler.timelines.of(call).hasPassed(sleep)
 }
 

@@ -150,10 +150,7 @@ export interface RunRecord {
    * row. Its copy here shows whether the run has moved since, for example because it was marked as stuck.
    */
   readonly inMemory?: { readonly untilMs: number; readonly dueAt: number } | undefined
-  /** The step that a shutdown interrupted, and the end of its grace period if its handler had not returned. */
-  readonly interrupted?:
-    | { readonly step: string; readonly generation: number | undefined; readonly untilMs: number }
-    | undefined
+  readonly interrupted?: Interruption | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
   /** The same saga, which may compensate this one. Unlike `parent`, it stays after the end was reported. */
@@ -168,6 +165,13 @@ export interface RunRecord {
   readonly hasStaleSteps?: true | undefined
   /** The span that started the saga, as a W3C `traceparent`. The saga's steps belong to that trace. */
   readonly trace?: string
+}
+
+/** The step that a shutdown interrupted, when and in which `round`, and the end of its grace period if its handler had not returned. */
+interface Interruption extends Pick<RunRecord, 'generation' | 'round'> {
+  readonly step: string
+  readonly at?: number
+  readonly untilMs: number
 }
 
 /** A step or a compensation that has failed, and will be retried. */
@@ -188,8 +192,6 @@ export interface Frontier {
   readonly next?: readonly string[] | undefined
   /** Once a step has this `order`, the run has moved on. By default it follows the highest of `orders`. */
   readonly nextOrder?: number
-  /** Whether even a plain step may not be added before this point, because `catch` or `finally` may have run the last ones. */
-  readonly isStrict?: true | undefined
   /** Whether an operator has accepted that changed code does not get back here. */
   readonly isWaived?: true | undefined
 }
@@ -229,7 +231,7 @@ export interface StepRecord extends Sealed {
   /** Whether the undo has run for `earlier`, so that only the repetition is left to compensate. */
   readonly isEarlierUndone?: true
   readonly beganAt: number
-  /** Whether it began before the replay was back where the run had stopped, as one that new code inserts does. */
+  /** Whether it is no part of the stop point: a patch, or a step that 0.8.0 or earlier ran in its run's past. */
   readonly isAdded?: boolean | undefined
   readonly endedAt?: number
   /**
@@ -494,7 +496,3 @@ export function readRecord<Entry>(
 
 export const isObject = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
-
-/** Whether this is an added step without a result, which a replay must skip once its own compensation has run. */
-export const blocksCompensation = ({ isAdded, kind, undo, end }: Partial<StepRecord> = {}): boolean =>
-  isAdded === true && kind !== 'sleep' && undo !== 'asked' && (end === undefined || 'failed' in end)

@@ -32,7 +32,7 @@ const stored = (fields: Partial<StepRecord> = {}): StepRecord =>
   Object.freeze(readStep({ value: utf8(JSON.stringify({ ...BASE, ...fields })) }, 'the step')) as StepRecord
 
 test('a step backs off, and its success keeps only the history of its failures', () => {
-  const open = asBegun(newRecord(BASE, { isAdded: false, locks: [] }), { undo: 'asked' })
+  const open = asBegun(newRecord(BASE, { locks: [] }), { undo: 'asked' })
   expect(open).toEqual(stored({ undo: 'asked' }))
   const retrying = { sinceMs: 20, retriedAt: undefined, crashes: 0 }
   const backoff = asBackingOff(open, { keyUsedAt: 15, failures: 1, failure }, { untilMs: 30, retrying })

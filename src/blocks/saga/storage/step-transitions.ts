@@ -52,12 +52,9 @@ const changed = (record: Partial<StepRecord>, fields: Partial<StepRecord>): Step
 
 export function newRecord(
   { order, round, beganAt }: Fields<'beganAt' | 'order' | 'round'>,
-  { isAdded, inside, locks = [] }: Fields<'inside' | 'isAdded' | 'locks'> = {},
+  { inside, locks = [] }: Fields<'inside' | 'locks'> = {},
 ): StepRecord {
-  return changed(
-    { order, round, beganAt },
-    { ...(isAdded && { isAdded }), ...(inside && { inside }), ...(locks.length > 0 && { locks }) },
-  )
+  return changed({ order, round, beganAt }, { ...(inside && { inside }), ...(locks.length > 0 && { locks }) })
 }
 
 /** Adds the fields that the kind of step needs. Those that an earlier execution has stored, such as a deadline, stay. */
@@ -199,6 +196,9 @@ export const withRank = <Entry extends Partial<StepRecord>>(
 ): Entry => ({ ...record, ...(rank !== undefined && { rank }), ...(isConcurrent && { isConcurrent }) })
 
 // Compensation
+
+/** The deployed code has an undo for a step that began without one. */
+export const withUndo = (record: StepRecord): StepRecord => changed(record, { undo: 'asked' })
 
 export const asUndone = (record: StepRecord): StepRecord => changed(record, { undo: 'done' })
 

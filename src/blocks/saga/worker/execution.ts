@@ -28,7 +28,7 @@ import type { ChildOptions, JobsOptions, ReceiveOptions, Step, StepOptions, Step
 import type { Journal } from '../storage/journal.ts'
 import { hasFailed, isAnswer, NEVER, type RunRecord, rootOf, type StepRecord } from '../storage/saga-rows.ts'
 import { withKeyUsedAt } from '../storage/step-transitions.ts'
-import { warnOfEarlyEnd } from './warn-of-early-end.ts'
+import { logDroppedMessages } from './log-dropped-messages.ts'
 
 const METHODS = [
   'step',
@@ -100,7 +100,7 @@ export class Execution implements Steps {
     const { isLive } = this.#scheduler
     if (outcome.kind === 'threw' && isLive) await this.#scheduler.calls.interrupt(outcome.error)
     if (outcome.kind === 'returned' && isLive) this.#scheduler.calls.returned((step) => this.isAsleep(step))
-    if (outcome.kind === 'returned' && isLive) warnOfEarlyEnd(this.#scheduler)
+    if (outcome.kind === 'returned' && isLive) logDroppedMessages(this.#scheduler)
     this.#scheduler.calls.end()
     this.#outcome = outcome
     if (outcome.kind !== 'returned' || this.#continuation === undefined) return outcome
@@ -110,24 +110,26 @@ export class Execution implements Steps {
   /** Turns an outcome that would rewrite the run's past into a replay failure. */
   #unlessInPast(outcome: Outcome): Outcome {
     const scheduler = this.#scheduler
-    const change = scheduler.isInPast ? this.#changeOf(outcome) : undefined
-    if (change === undefined || !scheduler.failReplay(undefined, scheduler.stopPoint.step, { change }))
-      return outcome
+    const { held, stopPoint } = scheduler
+    const change = this.#changeOf(outcome)
+    if (change === undefined) return outcome
+    const step = (stopPoint.isReached ? undefined : stopPoint.step) ?? held.expected
+    const instead = (held.expected ?? step) === step ? '' : ` where the run has recorded ${held.expected},`
+    if (!scheduler.failReplay(undefined, step, { change: change + instead })) return outcome
     return { kind: 'waits', untilMs: scheduler.nowMs(), for: [] }
   }
 
   #changeOf(outcome: Outcome): string | undefined {
+    const { held, isInPast } = this.#scheduler
     switch (outcome.kind) {
       case 'returned':
-        if (this.#continuation !== undefined) return 'calls continueAsNew'
-        return this.#scheduler.stopPoint.hasLeftWaits ? undefined : 'returns'
+        if (!isInPast) return held.change
+        return held.change ?? (this.#continuation === undefined ? 'returns' : 'calls continueAsNew')
       case 'threw':
-        return this.isCancellation(outcome.error) ? undefined : `fails (${errorText(outcome.error)})`
-      case 'waits': {
-        const step = this.addedStep
-        // After the retry of an added step, the function may still get back.
-        return step && !outcome.isStopped && !outcome.hasRetry ? `begins the new step ${step}` : undefined
-      }
+        if (this.isCancellation(outcome.error)) return undefined
+        return held.change ?? (isInPast ? `fails (${errorText(outcome.error)})` : undefined)
+      case 'waits':
+        return outcome.isStopped ? undefined : held.change
       case 'lost':
         return undefined
     }
@@ -135,7 +137,17 @@ export class Execution implements Steps {
 
   /** A new step that may not begin, because it is in the run's past. */
   get addedStep(): string | undefined {
-    return [...this.#scheduler.deferred.keys()].find(({ frame }) => !hasLost(frame.branch))?.name
+    return this.#scheduler.held.first?.name
+  }
+
+  /** See `StepScheduler.stalledAt`. */
+  get stalledAt(): string | undefined {
+    return this.#scheduler.stalledAt
+  }
+
+  /** See `StepScheduler.unseenStep`. */
+  get unseenStep(): string | undefined {
+    return this.#scheduler.unseenStep
   }
 
   refuseOpenQuestions(): Promise<void> {
@@ -145,12 +157,6 @@ export class Execution implements Steps {
   /** See `StopPoint.missingWait`. */
   get missingWait(): string | undefined {
     return this.#scheduler.isInPast ? this.#scheduler.stopPoint.missingWait : undefined
-  }
-
-  /** Whether a dry run has stopped only at plain steps in the run's past, which a worker would run. */
-  get wouldRunAddedStep(): boolean {
-    const kinds = new Set(this.#scheduler.deferred.values())
-    return kinds.has('allowed') && !kinds.has('forbidden')
   }
 
   /** The steps that the function has called after one of these steps, given by `order`, threw. */
@@ -238,7 +244,8 @@ export class Execution implements Steps {
   /** The frontier of a saga that now waits for these steps. It moves only once the function is back at the previous one. */
   frontierAt(waits: readonly string[]): RunRecord['frontier'] {
     const { journal, stopPoint, nextOrder } = this.#scheduler
-    if (!stopPoint.isReached && !stopPoint.isWaived) return journal.run.frontier
+    if (this.addedStep !== undefined || !(stopPoint.isReached || stopPoint.isWaived))
+      return journal.run.frontier
     // A worker that stops may find the function between two steps, before it has continued from the previous point.
     if (waits.length === 0 && !stopPoint.isPassed) return journal.run.frontier
     const next = waits.filter((name) => !journal.steps.has(name)).slice(0, NEXT_STEPS_MAX)
@@ -327,7 +334,8 @@ export class Execution implements Steps {
 
   /** The time since a step handler last ran or anything was written to the store. */
   get idleMs(): number {
-    return this.#scheduler.inFlight.idleMs
+    // A run with held calls gives up its slot by itself.
+    return this.addedStep === undefined ? this.#scheduler.inFlight.idleMs : 0
   }
 
   /** Whether the saga function waits for a lock, or runs code other than steps while it holds one. */

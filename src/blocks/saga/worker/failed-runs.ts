@@ -161,7 +161,6 @@ export class FailedRuns {
   }
 }
 
-/** If the function itself has thrown, its last steps may have been cleanup, and fixed code must not run steps before them. */
 function frontierOf({ run, steps }: Journal, execution: Execution, failed: readonly number[]): Frontier {
   const ordersOf = (names: Iterable<string>): number[] =>
     [...names].flatMap((name) => steps.get(name)?.order ?? [])
@@ -173,6 +172,5 @@ function frontierOf({ run, steps }: Journal, execution: Execution, failed: reado
     orders: failed.filter((order) => !later.has(order)),
     beside: beside.length > 0 ? beside : undefined,
     nextOrder: nextOrderOf(steps),
-    isStrict: failed.length === 0 || undefined,
   }
 }

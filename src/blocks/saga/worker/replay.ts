@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { type BlockContext, type BlockRuntime, pause } from '../../core/block-context.ts'
-import { stepsToCompensate } from '../attempt/compensation.ts'
+import { describeStall, isRewinding, mayGainUndo, stepsToCompensate } from '../attempt/compensation.ts'
 import { encodeReturned, whenReturned } from '../attempt/step-result.ts'
 import { UndoOn } from '../attempt/undo-on.ts'
 import type { CompensationMode, ExecutionOptions } from '../execution/execution-options.ts'
@@ -8,7 +8,7 @@ import type { Outcome } from '../execution/in-flight.ts'
 import { originOf } from '../execution/replay-failure.ts'
 import type { Steps } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
-import { blocksCompensation, readRecord } from '../storage/saga-rows.ts'
+import { readRecord } from '../storage/saga-rows.ts'
 import { withoutEarlier } from '../storage/step-transitions.ts'
 import { Execution } from './execution.ts'
 import type { SagaCode } from './saga-definition.ts'
@@ -29,6 +29,8 @@ export interface Replayed {
   readonly compensations: Execution['compensations']
   readonly handledFailures: Execution['handledFailures']
   readonly failed?: { readonly error: unknown } | undefined
+  /** Set if a step that a deploy has added keeps the replay from a step that may need its undo. */
+  readonly stall?: { readonly step: string; readonly reason: string } | undefined
 }
 
 export function replayerOf(context: BlockContext, code: SagaCode): Replayer {
@@ -91,12 +93,19 @@ export async function findCompensations(
     ([name]) => execution?.compensations.get(name) !== undefined,
   )
   const actual: Replayed =
-    isEnough && execution !== undefined ? execution : await replayCompensations(replayer, journal)
+    isEnough && execution && execution.addedStep === undefined
+      ? execution
+      : await replayCompensations(replayer, journal)
   const reopened = [...journal.steps].filter(([, { earlier, inside }]) => earlier && !inside)
   if (reopened.length === 0) return actual
   // If the function has handled a failed repetition, its other steps have built on that failure, and must see it.
   const isHandled = reopened.some(([name]) => actual.handledFailures.has(name))
-  const needed = replayableSteps(journal).filter((name) => !isHandled || journal.steps.get(name)!.earlier)
+  const added = [...journal.steps.keys()].filter(
+    (name) => actual.compensations.get(name)?.isOfHandler && mayGainUndo(journal, name),
+  )
+  const needed = [...replayableSteps(journal), ...added].filter(
+    (name) => !isHandled || journal.steps.get(name)!.earlier,
+  )
   const unrepeated = journal.withOpenSteps(reopened.map(([, { order }]) => order))
   const second = await replayCompensations(replayer, unrepeated, { needed })
   const compensations = new Map(actual.compensations)
@@ -108,25 +117,25 @@ export async function findCompensations(
     const ofRepetition = third.compensations.get(name) ?? actual.compensations.get(name)
     if (undo !== undefined) compensations.set(name, { ...undo, ofRepetition })
   }
-  return { compensations, handledFailures: actual.handledFailures, failed: actual.failed }
+  const { handledFailures, failed, stall } = actual
+  return { compensations, handledFailures, failed, stall }
 }
 
 /**
  * Replays the saga function until it has registered every compensation that is needed, and returns them. If an error
- * stops the replay before that, it is returned as `failed`. If it stalls at a step that new code has added, a second
- * replay skips such steps.
+ * stops the replay before that, it is returned as `failed`.
  */
 export async function replayCompensations(
   replayer: Replayer,
   journal: Journal,
-  { needed = replayableSteps(journal), skipped, isDryRun }: Partial<Omit<CompensationMode, 'kind'>> = {},
+  { needed = replayableSteps(journal), isDryRun }: Partial<Omit<CompensationMode, 'kind'>> = {},
 ): Promise<Replayed> {
   const execution = replayer.create(journal, {
-    mode: { kind: 'compensation', needed, skipped, isDryRun },
+    mode: { kind: 'compensation', needed, isDryRun },
     isRetried: (error) => originOf(error) === 'transient',
   })
   const { compensations, handledFailures } = execution
-  if (needed.length === 0) return { compensations, handledFailures }
+  if (needed.length === 0 && execution.unseenStep === undefined) return { compensations, handledFailures }
   const isEnough = new AbortController()
   const outcome = await Promise.race([
     replayer.execute(execution, journal),
@@ -141,27 +150,13 @@ export async function replayCompensations(
     const error = new DureError('timeout', `it waited for ${REPLAY_MS} ms in dure.lock`)
     return { compensations, handledFailures, failed: { error } }
   }
-  const missing = needed.filter((name) => !compensations.has(name))
-  if (skipped || missing.length === 0 || execution.replayFailure)
+  const { stalledAt, unseenStep } = execution
+  const missing = needed.find((name) => !compensations.has(name))
+  // A fix often replaces the steps that `retry({ from })` repeats, so only a recorded undo may hold that back.
+  const step = missing ?? (isRewinding(journal) ? undefined : unseenStep)
+  if (stalledAt === undefined || step === undefined || failed)
     return { compensations, handledFailures, failed }
-  const called = [...compensations.keys()]
-  // A function that has not thrown has handled the failures of its steps, and must do so again.
-  const blocking = called.filter((name) => {
-    const record = journal.steps.get(name)
-    return blocksCompensation(record) && (failed !== undefined || record?.end === undefined)
-  })
-  const isAtAddedStep = !failed && called.some((name) => !journal.steps.has(name) || execution.isAsleep(name))
-  if (blocking.length === 0 && !isAtAddedStep) return { compensations, handledFailures, failed }
-  const isUseful = (replayed: Replayed): boolean => missing.some((name) => replayed.compensations.has(name))
-  // A handled failure is skipped only as a last resort, because the function then takes the path of a success.
-  const unhandled = blocking.filter((name) => !handledFailures.has(name))
-  let second = await replayCompensations(replayer, journal, { needed, skipped: unhandled, isDryRun })
-  if (unhandled.length < blocking.length && !isUseful(second))
-    second = await replayCompensations(replayer, journal, { needed, skipped: blocking, isDryRun })
-  // Skipping runs code that the saga never reached, which an undo must not see unless that was necessary.
-  if (!isUseful(second)) return { compensations, handledFailures, failed: second.failed ?? failed }
-  // Only the first replay reaches the steps that handle a skipped failure.
-  return { ...second, compensations: new Map([...compensations, ...second.compensations]) }
+  return { compensations, handledFailures, stall: { step, reason: describeStall(stalledAt, step) } }
 }
 
 /** The steps to compensate, without the nested ones, which no replay calls. */

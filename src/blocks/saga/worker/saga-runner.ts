@@ -13,7 +13,7 @@ import {
   compensateSteps,
   findMissingCompensation,
   isRewinding,
-  stepsToCompensate,
+  recordAddedUndos,
 } from '../attempt/compensation.ts'
 import type { Returned } from '../attempt/step-result.ts'
 import type { Outcome, Suspension } from '../execution/in-flight.ts'
@@ -26,7 +26,7 @@ import { Journal } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { startNextGeneration } from '../storage/next-generation.ts'
-import { blocksCompensation, NEVER, type RunRecord, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
+import { NEVER, type RunRecord, rowKey, WAITS_SHOWN_MAX } from '../storage/saga-rows.ts'
 import { logUnreceived } from '../unreceived.ts'
 import type { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
@@ -352,24 +352,23 @@ export class SagaRunner {
     const { interrupted } = journal.run
     if (interrupted !== undefined && interrupted.untilMs > this.#context.runtime.clock.wallMs())
       return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
-    const needed = stepsToCompensate(journal)
     const replayer: Replayer = { ...this.#code, execute: (each) => this.#execute(each, journal) }
     const replayed = await findCompensations(replayer, journal, execution)
     // A stop cuts a replay short, so what it has not reached says nothing about the code.
-    if (this.#stops(journal) && replayed !== execution && needed.length > 0)
-      return this.#suspend(journal, { untilMs: 0, for: [] })
-    const { compensations, failed } = replayed
+    if (this.#stops(journal) && replayed !== execution) return this.#suspend(journal, { untilMs: 0, for: [] })
+    const { compensations, failed, stall } = replayed
+    // A recorded undo that is missing stops the compensation by itself, once it is the next one.
+    if (stall !== undefined && journal.steps.get(stall.step)!.undo === undefined)
+      return this.#stuck.awaitCode(journal, stall.reason)
+    await recordAddedUndos(journal, compensations)
     const undone = await compensateSteps(this.#context, journal, compensations)
     if (
       undone.kind === 'stuck' &&
       !compensations.get(undone.step) &&
       !journal.steps.get(undone.step)!.inside
     ) {
-      // An added step can be skipped now that it is compensated.
-      if (needed.some(([name]) => blocksCompensation(journal.steps.get(name))))
-        return this.#compensate(journal, undefined)
       if (failed === undefined || compensations.has(undone.step) || originOf(failed.error) === 'step')
-        return this.#stuck.awaitCode(journal, undone.reason)
+        return this.#stuck.awaitCode(journal, stall?.reason ?? undone.reason)
       const failure = { error: failed.error, step: undone.step }
       return originOf(failed.error) === 'transient'
         ? this.#stuck.retryReplay(journal, failure)

@@ -258,6 +258,7 @@ class CartApplication {
     const narrow = codeOf(this.#history.program, 'narrow')
     for (const turn of turnsOf(this.#history, state))
       if (!canReplay(narrow, turn) && !refuses(narrow, turn.message)) turn.message.isWaived = true
+    this.#life.hasAcceptedChanges = true
     await this.#run.retry({ acceptChanges: true })
   }
 

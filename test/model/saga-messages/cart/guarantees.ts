@@ -105,16 +105,11 @@ export const guarantees = defineGuarantees<History>('saga-messages', {
       }
   },
 
-  *'a run that returns in place of its wait logs a warning'({ lives, deployment }) {
-    for (const { final, isShipped } of lives) {
-      if (
-        final!.state !== 'done' ||
-        isShipped ||
-        !final!.steps.some(({ name }) => name === 'time to withdraw')
-      )
-        continue
+  *'a run returns in place of its wait only after acceptChanges'({ lives }) {
+    for (const { final, isShipped, hasAcceptedChanges } of lives) {
+      if (final!.state !== 'done' || !final!.steps.some(({ name }) => name === 'time to withdraw')) continue
       yield APPLIED
-      if (deployment.logged('wait-abandoned').length === 0) yield 'the run is done, and has not shipped'
+      if (!isShipped && !hasAcceptedChanges) yield 'the run is done, and has not shipped'
     }
   },
 })

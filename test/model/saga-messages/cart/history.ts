@@ -47,6 +47,7 @@ export interface Message extends Payload {
 export interface Life {
   isCancelled?: boolean
   isShipped?: boolean
+  hasAcceptedChanges?: boolean
   final?: SagaState
 }
 
