@@ -42,7 +42,7 @@ class Application {
     const environment = this.#environment
     const { body, messages } = this.#program
     const client = await this.#connect()
-    if (this.#uses('jobs')) await client.queue.work(({ data }) => client.sleep(data), { concurrency: 50 })
+    if (this.#uses('jobs')) await this.#workJobs(client)
     void this.#watchReports(client).catch(ignore)
     await environment.complete(this.#startWorker())
     const run = await client.parent.start({ body, path: '' }, { id: RUN_ID })
@@ -57,6 +57,16 @@ class Application {
     do await environment.advance(6 * HOUR_MS)
     while (!(await this.#readStates(client, run)) && this.#nowMs() < PROGRAM_MS_MAX)
     return this.#history
+  }
+
+  #workJobs(client: Process): Promise<unknown> {
+    return client.queue.work(
+      async ({ id, data, signal }) => {
+        await client.sleep(data)
+        if (!signal.aborted) this.#history.jobEndsMs.set(id, Date.now())
+      },
+      { concurrency: 50 },
+    )
   }
 
   #controls(client: Process): Controls {
@@ -104,7 +114,8 @@ class Application {
   async #readStates({ child }: Process, run: SagaRun<string>): Promise<boolean> {
     const history = this.#history
     history.parent.final = await run.state({ results: true })
-    for await (const { id, key } of child.list()) history.run(key!).final = await child.get(id).state()
+    for await (const { id, key } of child.list())
+      history.run(key!).final = await child.get(id).state({ results: true })
     return [...history.runs.values()].every(({ final }) =>
       ['done', 'undone', 'stopped'].includes(final!.state),
     )

@@ -2,6 +2,9 @@ import { APPLIED, defineGuarantees } from '../../support/guarantee.ts'
 import type { History } from './history.ts'
 import { isCausedBy } from './interpreter.ts'
 
+/** The time that a cancellation may take to reach a handler. */
+const ABORT_MS_MAX = 1_000
+
 const nameOf = (path: string): string => (path === '' ? 'the parent' : `the child ${path}`)
 
 /** The guarantees that hold whatever the timing. `check.ts` compares the outcome with that of the reference. */
@@ -61,6 +64,19 @@ export const guarantees = defineGuarantees<History>('saga-replay', {
         yield `${nameOf(path)} is done, but has run a compensation`
       if (parent.final!.state === 'undone' && state !== 'undone' && state !== 'stopped')
         yield `${nameOf(path)} is ${state}, although its parent is compensated`
+    }
+  },
+
+  *'no job outlives its run'({ runs, jobEndsMs }) {
+    for (const [path, { final }] of runs) {
+      const { state, endedAtMs = Infinity, steps } = final!
+      // A stop ends the run first, and a worker may die before it has cancelled the jobs.
+      for (const { name, jobs } of state === 'stopped' ? [] : steps) {
+        if (jobs === undefined) continue
+        yield APPLIED
+        if ((jobEndsMs.get(`${jobs.idPrefix}0`) ?? 0) > endedAtMs + ABORT_MS_MAX)
+          yield `the job of ${name} ran on after ${nameOf(path)} had ended`
+      }
     }
   },
 

@@ -41,6 +41,8 @@ export class History {
   readonly questions = new Map<string, Answer | undefined>()
   /** Each value that was stored as the parent's progress. */
   readonly reports: number[] = []
+  /** When each job returned, by id, unless its signal had aborted. */
+  readonly jobEndsMs = new Map<string, number>()
   /** Whether a handler or a compensation has called the service while it was down. */
   hasMetOutage = false
 
