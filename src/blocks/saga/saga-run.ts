@@ -250,8 +250,8 @@ export class SagaRun<Result = unknown> {
   /** Stops the saga if and only if the transaction commits. A worker of the saga applies the request. */
   stop(reason: string | undefined, options: CallOptions & JoinOptions): Promise<void>
   /**
-   * Ends the saga permanently as `stopped`, and compensates nothing. Its children are stopped too, and its jobs are
-   * cancelled. Returns false if the saga does not exist or has ended.
+   * Ends the saga permanently as `stopped`, and compensates nothing. All its descendants are stopped and their
+   * jobs cancelled, even if the saga itself has ended. Returns false if it found nothing to stop.
    *
    * ```ts
    * await subscription.get(id).stop('account deleted')
