@@ -10,6 +10,7 @@ import type { Claim } from '../blocks/core/claim/claim.ts'
 import { checkHealth, type Health } from '../blocks/core/health.ts'
 import { Monitor } from '../blocks/core/monitor.ts'
 import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
+import { type Erased, type EraseOptions, erase } from '../blocks/erase/erase.ts'
 import { EventStore, type EventStoreOptions } from '../blocks/event-store/event-store.ts'
 import { clearKeyspace, deleteKeyspace } from '../blocks/keyspace/admin.ts'
 import {
@@ -430,6 +431,22 @@ export class Dure implements AsyncDisposable {
     options?: SagaOptions<Input, SchemaInput>,
   ): Saga<Input, Result, KnownInput<SchemaInput>> {
     return new Saga(this.#context, this.#components.session, name, run, options)
+  }
+
+  /**
+   * Stops and deletes the saga runs, jobs, dead letters and stored schedules of one key, in all sagas and queues of the store.
+   * Nothing is compensated.
+   *
+   * ```ts
+   * const { runs, jobs, schedules } = await dure.erase({ key: 'acme' })
+   * ```
+   *
+   * Guarantee: once it resolves, none of that work runs again. It is not atomic, so repeat it after an error or a crash.
+   *
+   * Errors: `not-acquired` if an aborted handler still runs after `waitMs`, or new work keeps arriving; `invalid` without a key.
+   */
+  erase(options: EraseOptions): Promise<Erased> {
+    return erase(this.#context, options)
   }
 
   /**

@@ -17,6 +17,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./projection/projection-command.ts')).addProjectionCommand,
     async () => (await import('./outbox/outbox-command.ts')).addOutboxCommand,
     async () => (await import('./saga/saga-commands.ts')).addSagaCommands,
+    async () => (await import('./erase/erase-command.ts')).addEraseCommand,
   ],
   'Keys and values:': [
     async () => (await import('./key/key-commands.ts')).addKeyCommands,

@@ -118,7 +118,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   ),
   ...all(
     anyStore,
-    `watch, lock, lock list, elect, election list, audit, chaos, link list,
+    `erase, watch, lock, lock list, elect, election list, audit, chaos, link list,
     blob put, blob get, blob list, blob delete, blob prune,
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
     keyspace create, keyspace add, keyspace take, keyspace lost,

@@ -55,7 +55,6 @@ test('a thread returns its result, fails its attempt with its error, and stops w
 
 test('deleting a customer refunds none of the 12 months, and leaves other customers alone', async () => {
   const program = `${opening}
-    ${deletion}
     let refunds = 0
     const undo = () => void refunds++
     const plan = dure.saga('plan', async (steps) => {
@@ -71,7 +70,7 @@ test('deleting a customer refunds none of the 12 months, and leaves other custom
       await account.start(undefined, { id, key: id })
       while ((await plan.get(id + '/plan').state())?.state !== 'waiting') await setTimeout(10)
     }
-    await deleteRuns([plan, account], 'acme')
+    ${deletion}
     for (const saga of [account, plan]) for await (const { id, state } of saga.list()) console.log(id, state)
     console.log('refunds', refunds)`
   expect(await runProgram('delete.mjs', program)).toMatch(

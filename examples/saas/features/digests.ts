@@ -8,7 +8,9 @@ import { mails } from './mails.ts'
 
 const Settings = z.object({ timeZone: z.string().refine(isTimeZone, 'unknown time zone') })
 
-export const digests = dure.queue<{ tenantId: string; email: string }>('digests')
+const digests = dure.queue<{ tenantId: string; email: string }>('digests', {
+  key: (data) => data.tenantId,
+})
 
 // The workers of a queue also fire its schedules. Each occurrence adds one job, however many workers run.
 export const workOnDigests = () =>

@@ -57,6 +57,12 @@ interface SavedRecord {
 export const needsRenewal = ({ runtime }: BlockContext, { sinceMs }: RetriedWork): boolean =>
   sinceMs !== undefined && runtime.clock.wallMs() - sinceMs >= RENEW_AFTER_MS
 
+/** Every user of a cluster may write below `+once`, and sees only their own rows there. */
+export function savedKeysKey(where: string, workId: string): Uint8Array {
+  const name = createHash('sha256').update(`${where}\0${workId}`).digest('base64url')
+  return utf8(`+once\0\0saved\0${name}`)
+}
+
 /** The record of the idempotency keys that the earlier attempts of some work have used. */
 export class SavedKeys {
   readonly #context: BlockContext
@@ -67,9 +73,7 @@ export class SavedKeys {
   constructor(context: BlockContext, where: string, work: RetriedWork) {
     this.#context = context
     this.#where = where
-    // Every user of a cluster may write below `+once`, and sees only their own rows there.
-    const name = createHash('sha256').update(`${where}\0${work.id()}`).digest('base64url')
-    this.#key = utf8(`+once\0\0saved\0${name}`)
+    this.#key = savedKeysKey(where, work.id())
   }
 
   /** Whether `renew` has found the record. */

@@ -8,6 +8,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { readPages } from '../core/rows/read-pages.ts'
+import { savedKeysKey } from '../core/saved-keys.ts'
 import { forgetKey } from './activity/record-activity.ts'
 import { decodeLetter } from './dead-letter/dead-letter-rows.ts'
 import { olderThan } from './dead-letter/resolve-dead-letters.ts'
@@ -17,6 +18,7 @@ import { keyScopeOf } from './handle/key-handle.ts'
 import { purgeKey } from './handle/purge-key.ts'
 import { deleteRecords } from './history/delete-records.ts'
 import { decodeRecord, deleteRecord, endedAtOf, idOfRecord, nameOfRecord } from './history/record-rows.ts'
+import { originOf, workIdOf } from './job-id.ts'
 import { decodeOutcome } from './job-outcome.ts'
 import { decodeJob, partRange, positionOf, type QueueRef, rowKey, withoutLabel } from './job-rows.ts'
 import { groupKey, hashOf } from './keys/group-rows.ts'
@@ -44,7 +46,10 @@ export interface PurgedJobs {
   readonly kept: readonly { readonly id: string; readonly state: 'waiting' | 'running' }[]
 }
 
-const names: Names<PurgeOptions> = { key: 'name the key whose data is to be deleted', ...callNames }
+export const purgeNames: Names<PurgeOptions> = {
+  key: 'name the key whose data is to be deleted',
+  ...callNames,
+}
 
 const jobNames: Names<PurgeJobsOptions> = { key: true, olderThanMs: true, ...callNames }
 
@@ -55,10 +60,16 @@ function refuseUnknown(call: string, options: object, known: object, advice: str
       refuseArgument(`${call} has no option "${name}", so nothing was deleted`, advice)
 }
 
-export function checkPurge(context: BlockContext, call: string, options: PurgeOptions): CallOptions {
-  refuseUnknown(call, options, names, 'it deletes everything that has the key and has ended')
+export function checkPurge<Options extends PurgeOptions>(
+  context: BlockContext,
+  call: string,
+  options: Options,
+  names: Names<Options>,
+): CallOptions {
+  refuseUnknown(call, options, names, 'it selects only by "key"')
   checkOptionNames(context, options, { call, names })
-  if (keyOf({}, undefined, options.key) === undefined) refuseArgument(`${call} has no key`, `${names.key}`)
+  if (keyOf({}, undefined, options?.key) === undefined)
+    refuseArgument(`${call} has no key`, `${purgeNames.key}`)
   return { signal: options.signal, timeoutMs: options.timeoutMs }
 }
 
@@ -69,7 +80,7 @@ export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Prom
   const key = keyOf({}, undefined, options.key)
   // A key that is undefined by mistake must not select the jobs of all keys.
   if (key === undefined && (olderThanMs === undefined || 'key' in options))
-    refuseArgument('queue.purge has no key', `${names.key}, or pass only "olderThanMs"`)
+    refuseArgument('queue.purge has no key', `${purgeNames.key}, or pass only "olderThanMs"`)
   const call = { signal, timeoutMs }
   const isOld = olderThan(ref.context, olderThanMs)
   const kept = key === undefined ? new Map<string, OpenState>() : await findOpenJobs(ref, key, call)
@@ -85,7 +96,11 @@ export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Prom
 
 type OpenState = PurgedJobs['kept'][number]['state']
 
-async function findOpenJobs(ref: QueueRef, key: string, call: CallOptions): Promise<Map<string, OpenState>> {
+export async function findOpenJobs(
+  ref: QueueRef,
+  key: string,
+  call: CallOptions,
+): Promise<Map<string, OpenState>> {
   const kept = new Map<string, OpenState>()
   const waiting = prefixRange(groupKey(ref.queue, hashOf(key)))
   // Jobs move in both directions, so the waiting ones are read before and after the running ones.
@@ -147,6 +162,7 @@ export async function deleteEndedJobs(
         const {
           job,
           pending,
+          error,
           record = letter?.record,
         } = kind === 'end' ? decodeOutcome(queue, id, row.value) : {}
         if (key !== undefined && (letter?.group ?? job?.[3]) !== key) return
@@ -166,6 +182,12 @@ export async function deleteEndedJobs(
         comparisons.push({ key: row.key, version: row.version })
         const operations = keys.map((key): Operation => ({ kind: 'delete', key }))
         if (record !== undefined) operations.push(...deleteRecord(queue, record))
+        // Work that has succeeded has no saved keys.
+        if (!keepsKeys && (letter ?? error) !== undefined) {
+          const [addedAt = 0] = letter ? [letter.addedAt] : (job ?? [])
+          const work = workIdOf({ id: originOf(id)?.start ?? id, addedAt })
+          await store.delete(savedKeysKey(`queue ${queue}`, work), call)
+        }
         if ((await store.commit({ comparisons, operations }, call)).committed) jobs++
         else busy.push(id)
       })

@@ -3,23 +3,31 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
+import { savedKeysKey } from '../core/saved-keys.ts'
+import { hasAbortedHandler, OVERRUN } from '../queue/aborted-handlers.ts'
 import { forgetKey } from '../queue/activity/record-activity.ts'
 import { purgeKey } from '../queue/handle/purge-key.ts'
 import { callbackRange } from '../queue/job-callback.ts'
 import { jobKey, rowKey as queueKey } from '../queue/job-rows.ts'
-import { checkPurge, deleteEndedJobs, findOpenJob, type PurgeOptions } from '../queue/purge-jobs.ts'
+import {
+  checkPurge,
+  deleteEndedJobs,
+  findOpenJob,
+  type PurgeOptions,
+  purgeNames,
+} from '../queue/purge-jobs.ts'
 import { keyScopeOfSaga } from './controls.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
 import { isStep, readStep } from './storage/decode-rows.ts'
 import { deleteRows } from './storage/delete-rows.ts'
-import { childId } from './storage/derived-ids.ts'
+import { childId, stepKey, stepWorkId } from './storage/derived-ids.ts'
 import { callbackPrefix, jobIdPrefix, tokenPrefix } from './storage/fan-out.ts'
 import { type FoundRun, readRuns } from './storage/find-runs.ts'
 import { deliverIncoming } from './storage/incoming.ts'
 import { markRemoving, removeRun } from './storage/remove-run.ts'
 import { unpackOverflows } from './storage/repair-index.ts'
 import { jobOfSaga } from './storage/saga-queues.ts'
-import { isRunOf, isStopped, logRange, NEVER, rowKey, type StepRecord, stepOf } from './storage/saga-rows.ts'
+import { hasFailed, isRunOf, logRange, NEVER, rowKey, type StepRecord, stepOf } from './storage/saga-rows.ts'
 import { stopKey } from './storage/stop-request.ts'
 import {
   deleteTombstone,
@@ -43,9 +51,11 @@ interface RunTree extends FoundRun {
   readonly children: readonly RunTree[]
   /** Each `token` is that of a fan-out, or the prefix of several. */
   readonly fanOuts: readonly { readonly queue: string; readonly token: string }[]
+  /** The records of the idempotency keys that its failed attempts may have saved. */
+  readonly savedKeys: readonly Uint8Array[]
 }
 
-interface Purge {
+export interface Purge {
   readonly context: BlockContext
   readonly call: CallOptions
   readonly counts: { runs: number; jobs: number }
@@ -59,7 +69,7 @@ export async function purgeSaga(
   saga: string,
   options: PurgeOptions,
 ): Promise<PurgedRuns> {
-  const call = checkPurge(context, 'saga.purge', options)
+  const call = checkPurge(context, 'saga.purge', options, purgeNames)
   const { key } = options
   const queues = new Set(await queuesOf(context.store, saga, call))
   const purge: Purge = { context, call, queues, counts: { runs: 0, jobs: 0 } }
@@ -69,8 +79,7 @@ export async function purgeSaga(
     if (listed.run.group !== key) continue
     const found = await readAgain(purge, listed)
     if (found?.run.group !== key) continue
-    const tree = (await neededBy(purge, found)) ?? (await readTree(purge, found))
-    const reason = typeof tree === 'string' ? tree : await deleteTree(purge, tree)
+    const reason = (await neededBy(purge, found)) ?? (await purgeTree(purge, found))
     if (reason !== undefined) kept.push({ id: found.id, state: summaryOf(context, found).state, reason })
   }
   // An overflow row may name the deleted runs.
@@ -81,8 +90,17 @@ export async function purgeSaga(
   return { ...purge.counts, kept }
 }
 
-const readOne = async ({ context, call }: Purge, saga: string, id: string): Promise<FoundRun | undefined> =>
-  (await readRuns(context.store, saga, [id], call).next()).value
+/** Deletes a run with its descendants and jobs, if all have ended. Otherwise it returns why the run stays. */
+export async function purgeTree(purge: Purge, found: FoundRun): Promise<string | undefined> {
+  const tree = await readTree(purge, found)
+  return typeof tree === 'string' ? tree : deleteTree(purge, tree)
+}
+
+export const readOne = async (
+  { context, call }: Purge,
+  saga: string,
+  id: string,
+): Promise<FoundRun | undefined> => (await readRuns(context.store, saga, [id], call).next()).value
 
 /** A completed run must stay if a transaction has cancelled it, so this applies such a cancellation first. */
 async function readAgain(purge: Purge, found: FoundRun): Promise<FoundRun | undefined> {
@@ -104,7 +122,7 @@ async function neededBy(purge: Purge, child: FoundRun): Promise<string | undefin
   return hasEnded(parent) ? neededBy(purge, parent) : `the saga ${parent.saga}/${parent.id} still needs it`
 }
 
-async function readParent(purge: Purge, { id, run }: FoundRun): Promise<FoundRun | undefined> {
+export async function readParent(purge: Purge, { id, run }: FoundRun): Promise<FoundRun | undefined> {
   const { store } = purge.context
   const { owner } = run
   if (owner !== undefined) {
@@ -133,7 +151,11 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   const journal = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
   // The id of a tombstone may belong to another run by now.
   for await (const row of found.isTombstone ? [] : context.store.range(journal, call))
-    if (isStep(stepOf(row.key))) steps.set(stepOf(row.key), readStep(row, stepOf(row.key), `${saga}/${id}`))
+    try {
+      if (isStep(stepOf(row.key))) steps.set(stepOf(row.key), readStep(row, stepOf(row.key)))
+    } catch {
+      // A malformed step must not keep its run. The run's own row also leads to its children and jobs.
+    }
   // The prefix also finds the jobs of steps that are no longer in the journal.
   const token = tokenPrefix(run)
   const fanOuts: RunTree['fanOuts'][number][] = [...steps.values()].flatMap(({ jobs }) =>
@@ -144,6 +166,9 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   for (const { queue, token } of fanOuts) {
     const open = await findOpenJob({ context, queue }, jobIdPrefix(token), call)
     if (open !== undefined) return `the job ${queue}/${open} has not ended`
+    for (const mark of ['', OVERRUN])
+      if (await hasAbortedHandler(context, queue, mark + jobIdPrefix(token), call))
+        return `a handler of the queue ${queue} still runs a job of the saga ${saga}/${id}`
   }
   const children: RunTree[] = []
   for (const child of await readChildren(purge, found, steps)) {
@@ -159,7 +184,16 @@ async function readTree(purge: Purge, found: FoundRun): Promise<RunTree | string
   ]
   if (written.length > 0)
     await checkWriteAccess(context, [...new Map(written.map((key) => [text(key), key])).values()])
-  return { ...found, children, fanOuts }
+  return { ...found, children, fanOuts, savedKeys: savedKeysOf(found, steps) }
+}
+
+function savedKeysOf({ saga, id, run }: FoundRun, steps: ReadonlyMap<string, StepRecord>): Uint8Array[] {
+  return [...steps].flatMap(([name, step]) => {
+    const phases = step.end === undefined || hasFailed(step) ? ['step'] : []
+    if (step.undoFailures !== undefined) phases.push('undo')
+    const key = stepKey(saga, id, name, { run, steps })
+    return phases.map((phase) => savedKeysKey(`saga ${saga}/${id}`, stepWorkId(run, phase, key)))
+  })
 }
 
 async function readChildren(
@@ -192,7 +226,7 @@ const changedReason = ({ saga, id }: FoundRun): string =>
 async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefined> {
   const { context, call, counts } = purge
   const { store } = context
-  const { saga, id, run, version, children, fanOuts, isTombstone } = tree
+  const { saga, id, run, version, children, fanOuts, savedKeys, isTombstone } = tree
   const { queue, job } = jobOfSaga(saga, id, run, 0)
   const row = isTombstone
     ? { key: rowKey(saga, 'tombstone', id, run.runId), version }
@@ -214,7 +248,7 @@ async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefin
     return committed ? undefined : changedReason(tree)
   }
   await deleteRows(store, prefixRange(rowKey(saga, 'incoming', id, '')), [])
-  if (isStopped(run)) await store.delete(stopKey(saga, id), call)
+  for (const key of [stopKey(saga, id), ...savedKeys]) await store.delete(key, call)
   if (!(await removeRun(context, saga, { id, ...row }, run))) return changedReason(tree)
   counts.runs++
   return undefined

@@ -172,6 +172,16 @@ test('an operator reads results, retries from a step and in bulk, restarts and p
   expect(await purge()).toMatchObject({ code: 0, stderr: 'deleted 3 runs and 0 jobs\n' })
 })
 
+test('a key is erased only after a confirmation', async () => {
+  const dure = new Dure(new ReferenceStore(model))
+  await dure.saga('plan', () => {}).start(undefined, { id: 'a', key: 'initech' })
+  await dure.queue('invoices').add(1, { key: 'initech' })
+  expect((await run('erase', '--key', 'initech')).stderr).toContain('add --yes')
+  expect((await run('erase', '--key', '', '--yes')).code).toBe(64)
+  const erased = await run('erase', '--key', 'initech', '--yes', '--wait', '5s')
+  expect(erased).toMatchObject({ code: 0, stderr: 'deleted 1 run, 1 job and 0 schedules\n' })
+})
+
 test("a queue's ended jobs are purged by key", async () => {
   const mails = new Dure(new ReferenceStore(model)).queue<string, string>('mails', { key: (to) => to })
   await using _working = await mails.work(() => 'sent')

@@ -223,6 +223,7 @@ test.for([
   ['/v1/sagas/trip/retry', { state: 'stuck', key: 'acme', limit: 5 }],
   ['/v1/sagas/trip/purge', { key: 'acme' }],
   ['/v1/queues/mails/purge', { key: 'acme' }],
+  ['/v1/erase', { key: 'acme' }],
 ] as const)('the audit record of %s says what was selected', async ([path, details]) => {
   const onAudit = vi.fn()
   await (await mount('Hono', { onAudit })).post(path, JSON.stringify(details))

@@ -24,6 +24,7 @@ const calls: Record<string, (dure: Dure) => unknown> = {
   'queue.discardDeadLetters': (dure) => dure.queue('q').discardDeadLetters(dry()),
   'queue.replayDeadLetters': (dure) => dure.queue('q').replayDeadLetters(dry()),
   'job.cancel': (dure) => dure.queue('q').get('a').cancel('why', dry()),
+  erase: (dure) => dure.erase(dry({ key: 'a' })),
   'saga.purge': (dure) => sagaOf(dure).purge(dry({ key: 'a' })),
   'saga.retryMany': (dure) => sagaOf(dure).retryMany(dry({ state: 'stuck' })),
   'run.cancel': (dure) => sagaOf(dure).get('a').cancel('why', dry()),

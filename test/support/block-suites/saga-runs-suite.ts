@@ -113,6 +113,25 @@ export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
     expect(jobs!.failedIds).toEqual([`${jobs!.idPrefix}1`])
   })
 
+  test('erase ends the waiting runs and the running jobs of a key, from a process without their code', async () => {
+    const [dure, other] = clients()
+    await using app = await documentPipeline(dure)
+    const key = 'ERASED'
+    await app.parent.start({ text: key, end: 'wait' }, { id: 'ERASED-1', key })
+    await app.child.get('ERASED-1/child').result({ waitMs })
+    const queue = dure.queue<string>('erased')
+    const started = Promise.withResolvers<void>()
+    await using _worker = await queue.work(({ signal }) => {
+      started.resolve()
+      return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
+    })
+    await queue.add(key, { key })
+    await queue.schedules.put(key, { everyMs: 3_600_000 }, key, { key })
+    await started.promise
+    expect(await other.erase({ key, waitMs })).toMatchObject({ runs: 2, schedules: 1 })
+    expect(await rowsWith(dure, key)).toEqual([])
+  })
+
   test('queue.purge deletes the ended jobs of a key, and not a later job with the same id', async () => {
     const [dure] = clients()
     const queue = dure.queue<string, string>('purged')

@@ -12,6 +12,7 @@ import { AttemptsUsed } from '../claim/crashed-jobs.ts'
 import type { Completion } from '../claim/job-completer.ts'
 import { deadLetterOf, displaceDeadLetter, letterTtlMs } from '../dead-letter/dead-letter-rows.ts'
 import { endingOf } from '../history/record-rows.ts'
+import { workIdOf } from '../job-id.ts'
 import { postpone, reschedule } from '../job-moves.ts'
 import { completionOperations, failureOf } from '../job-outcome.ts'
 import {
@@ -61,7 +62,7 @@ export const healthIdOf = ({ id, debounce }: StoredJob): string =>
 
 /** A job that is replayed or replaced has a new `addedAt`, and so does the next one with its idempotency key. */
 export const retriedWorkOf = (job: StoredJob): RetriedWork => ({
-  id: () => `${job.id} ${job.addedAt}`,
+  id: () => workIdOf(job),
   sinceMs: runsOf(job) > 1 ? job.addedAt : undefined,
 })
 

@@ -6,7 +6,7 @@ import { withCauses } from '../../core/listed-class.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { RetriedWork } from '../../core/saved-keys.ts'
 import { dateOf } from '../../schedule/due-times.ts'
-import { fitKey, stepKey } from '../storage/derived-ids.ts'
+import { fitKey, stepKey, stepWorkId } from '../storage/derived-ids.ts'
 import type { Journal } from '../storage/journal.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
 import { DAY_MS } from '../storage/used-id.ts'
@@ -49,7 +49,7 @@ export class StepKeys implements KeyScope {
       : (record?.keyUsedAt ?? (isUnknown ? record?.beganAt : undefined))
     const hasFailed = this.isUndo ? record?.undoFailures : record?.failures || record?.isSnoozed
     const isRetry = hasFailed || isUnknown || this.#earlierAtMs !== undefined
-    const id = (): string => `${journal.run.runId} ${phase} ${this.key}`
+    const id = (): string => stepWorkId(journal.run, phase, this.key)
     this.retried = { id, sinceMs: isRetry ? record?.beganAt : undefined }
   }
 

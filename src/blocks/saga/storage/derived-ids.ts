@@ -31,6 +31,10 @@ export function stepKey(saga: string, id: string, step: string, progress: Progre
   return fitKey(`${withGeneration(escapeColons(saga), generation, round)}/${keyId}/${step}`)
 }
 
+/** Names a step or its compensation in the record of its saved idempotency keys. */
+export const stepWorkId = ({ runId }: Progress['run'], phase: string, key: string): string =>
+  `${runId} ${phase} ${key}`
+
 /** After a restart, a step that was not compensated keeps the version that its key had. */
 function keyVersionOf(progress: Progress, step: string): KeyVersion {
   const kept = keptFor(progress, step)

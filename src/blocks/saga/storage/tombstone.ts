@@ -37,6 +37,15 @@ export async function* scanWithTombstones(
   call: CallOptions = {},
 ): AsyncGenerator<FoundRun> {
   yield* scanRuns(store, saga, { ...call, range: prefixRange(rowKey(saga, 'run', idPrefix)) })
+  yield* scanTombstones(store, saga, idPrefix, call)
+}
+
+export async function* scanTombstones(
+  store: KeyValueStore,
+  saga: string,
+  idPrefix: string,
+  call: CallOptions,
+): AsyncGenerator<FoundRun> {
   const range = prefixRange(rowKey(saga, 'tombstone', idPrefix))
   for await (const page of readPages(store, range, { ...call, limit: PAGE_ROWS }))
     for (const row of page) yield { ...foundRun(saga, text(row.key).split('\0')[3]!, row), isTombstone: true }

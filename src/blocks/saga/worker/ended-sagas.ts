@@ -8,23 +8,16 @@ import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { decodeJob, partRange, type StoredJob } from '../../queue/job-rows.ts'
 import { readRun, readStep } from '../storage/decode-rows.ts'
-import { fitKey } from '../storage/derived-ids.ts'
-import { endMessage, endReference } from '../storage/inbox.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
+import { notifyParent } from '../storage/notify-parent.ts'
 import { removeRun } from '../storage/remove-run.ts'
 import { endedQueueOf, enqueueSaga, stuckQueueOf, usedIdQueueOf } from '../storage/saga-queues.ts'
-import { isRunOf, NEVER, type Parent, type RunRecord, readEnd, rowKey } from '../storage/saga-rows.ts'
-import { sendMessage } from '../storage/send-message.ts'
+import { isRunOf, NEVER, type Parent, type RunRecord, rowKey } from '../storage/saga-rows.ts'
 import { deleteTombstone, putTombstone } from '../storage/tombstone.ts'
 import { replayAgain } from '../storage/update-saga.ts'
 import { nextCheck } from '../storage/used-id.ts'
 import { SagaTask } from './saga-task.ts'
 
-/**
- * The largest outcome of a child saga that is sent to its parent in a message. The parent reads a larger one from the
- * child's `end` row.
- */
-const MESSAGE_BYTES_MAX = 1_000
 /**
  * The average interval between scans of the queue of ended sagas. Periodic scans also find the sagas that ended in
  * other processes.
@@ -141,17 +134,8 @@ export class EndedSagas {
     const { parent, ...rest } = run
     const nowMs = Math.ceil(runtime.clock.wallMs())
     let next: RunRecord = { ...rest, dueAt: run.endedAt! + this.#keepMs }
-    if (parent !== undefined) {
-      const isSmall = end!.value.length <= MESSAGE_BYTES_MAX
-      const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
-      const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
-      // The idempotency key deduplicates a repeated notification.
-      await sendMessage(this.#context, parent.saga, parent.id, message, {
-        key: fitKey(`${saga}/${id}`),
-        identity: parent.identity,
-        generation: parent.generation ?? 0,
-      })
-    } else if ((await this.#canCompensate(owner)) || (await this.#awaitsRetry(owner))) {
+    if (parent !== undefined) await notifyParent(this.#context, { saga, id, run }, end!)
+    else if ((await this.#canCompensate(owner)) || (await this.#awaitsRetry(owner))) {
       // The parent releases its children when it is removed. These checks cover a crash then, and `continueAsNew`.
       const delayMs = Math.min(Math.max(nowMs - run.endedAt!, SCAN_INTERVAL_MS), HOLD_MS_MAX)
       next = { ...next, isHeld: true, dueAt: nowMs + delayMs }

@@ -3,6 +3,7 @@ import { blobRoutes } from './blob-routes.ts'
 import { commitRoutes } from './commit-routes.ts'
 import { consumerRoutes } from './consumer-routes.ts'
 import { controlRoutes } from './control-routes.ts'
+import { eraseRoute } from './erase-route.ts'
 import { jobRoutes } from './job-routes.ts'
 import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
@@ -26,6 +27,7 @@ export const apiRoutes: readonly Route[] = [
   sagaAskRoute,
   ...sagaOperatorRoutes,
   ...controlRoutes,
+  eraseRoute,
   ...consumerRoutes,
   ...lockRoutes,
   ...topicRoutes,

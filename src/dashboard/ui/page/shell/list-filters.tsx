@@ -2,7 +2,7 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Query } from '../../view/address.ts'
 import { shortKey } from '../../view/short-key.ts'
 import { shellText } from '../language.tsx'
-import { send } from './api.ts'
+import { apiPath, send } from './api.ts'
 import { ChangeButton } from './change-button.tsx'
 import { address, hrefWith, navigate } from './location.ts'
 
@@ -64,14 +64,18 @@ interface Purged {
   readonly kept: readonly { readonly id: string }[]
 }
 
-/** Filters a list by the URL's `key`, and offers to purge that key. */
+/** Filters a list by the URL's `key`, and offers to purge or erase that key. */
 export function KeyFilter({ purgePath, purged, query, byName }: KeyFilterProps) {
-  const { keys, purge } = shellText.value
+  const { keys, purge, erase } = shellText.value
   const { key, name } = address.value.query
   const run = async (): Promise<string> => {
     const { runs, jobs, kept } = await send<Purged>('POST', purgePath, { key })
     // An error stays on the screen, and an incomplete purge must not be overlooked.
     if (kept.length > 0) throw new Error(`${purge.done(runs, jobs)} ${purge.kept(kept.length, kept[0]!.id)}`)
+    return purge.done(runs, jobs)
+  }
+  const eraseKey = async (): Promise<string> => {
+    const { runs, jobs } = await send<Omit<Purged, 'kept'>>('POST', apiPath`/v1/erase`, { key })
     return purge.done(runs, jobs)
   }
   return (
@@ -90,6 +94,17 @@ export function KeyFilter({ purgePath, purged, query, byName }: KeyFilterProps) 
             }}
           >
             {purge.verb}
+          </ChangeButton>
+          <ChangeButton
+            run={eraseKey}
+            confirm={{
+              verb: erase.verb,
+              title: erase.title(shortKey(key)),
+              detail: erase.detail,
+              isDestructive: true,
+            }}
+          >
+            {erase.verb}
           </ChangeButton>
         </>
       )}

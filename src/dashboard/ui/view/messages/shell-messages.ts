@@ -56,6 +56,12 @@ export const shellMessages = sectionMessages(
       kept: (count: number, id: string) =>
         `Still in use: ${id}${count > 1 ? ` and ${count - 1} more` : ''}. Cancel or wait, and then purge again.`,
     },
+    erase: {
+      verb: 'Erase key everywhere',
+      title: (key: string) => `Erase ${key} from all sagas and queues?`,
+      detail:
+        'All runs, jobs and stored schedules with this key are stopped and deleted. Nothing is compensated. This cannot be undone.',
+    },
   },
   {
     navigation: '섹션',
@@ -106,6 +112,12 @@ export const shellMessages = sectionMessages(
       jobs: '이 키의 종료된 작업을 결과, 데드 레터와 함께 모두 삭제합니다. 되돌릴 수 없습니다.',
       done: (runs, jobs) => `${runs === undefined ? '' : `실행 ${runs}개와 `}작업 ${jobs}개를 삭제했습니다.`,
       kept: (count, id) => `${id} 등 ${count}개는 아직 사용 중입니다. 취소하거나 기다린 뒤 다시 삭제하세요.`,
+    },
+    erase: {
+      verb: '모든 곳에서 키 지우기',
+      title: (key) => `모든 사가와 큐에서 ${key}의 데이터를 지울까요?`,
+      detail:
+        '이 키의 실행, 작업, 저장된 스케줄을 모두 중지하고 삭제합니다. 보상은 실행하지 않습니다. 되돌릴 수 없습니다.',
     },
   },
 )
