@@ -26,6 +26,7 @@ import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
 import { reservations } from './reservation/application.ts'
 import { sagaEdits } from './saga-edits/application.ts'
+import { sagaEndings } from './saga-endings/application.ts'
 import { runScenario } from './saga-messages/run-scenario.ts'
 import { runProgram } from './saga-replay/run-program.ts'
 import { sagaUndo } from './saga-undo/application.ts'
@@ -76,6 +77,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { keyControlsOfJobs },
   { keyControlsOfSagas },
   { jobs: { ...jobs, setup: laterAddsSetup, operation: laterAddsOperation } },
+  { sagaEndings },
 ]
 const MILLION = 1_000_000
 
