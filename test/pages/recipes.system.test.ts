@@ -55,6 +55,7 @@ test('a thread returns its result, fails its attempt with its error, and stops w
 
 test('deleting a customer refunds none of the 12 months, and leaves other customers alone', async () => {
   const program = `${opening}
+    const { setTimeout } = await import('node:timers/promises')
     let refunds = 0
     const undo = () => void refunds++
     const plan = dure.saga('plan', async (steps) => {

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest'
 import { recentFailures } from '../../../src/blocks/saga/inspect.ts'
 import { undoAlways } from '../../../src/blocks/saga/testing/undo-always.ts'
 import type { Dure, ListSagasOptions, Saga } from '../../../src/entries/index.ts'
+import type { TestDure } from '../../../src/entries/testing.ts'
 import { utf8 } from '../../../src/foundation/bytes.ts'
 import { internal } from '../../../src/foundation/internal.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
@@ -128,6 +129,8 @@ export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
     await queue.add(key, { key })
     await queue.schedules.put(key, { everyMs: 3_600_000 }, key, { key })
     await started.promise
+    // A worker watches for cancellations only once a job has run for a while.
+    await (dure as Partial<TestDure>).advance?.(1_000)
     expect(await other.erase({ key, waitMs })).toMatchObject({ runs: 2, schedules: 1 })
     expect(await rowsWith(dure, key)).toEqual([])
   })
