@@ -19,6 +19,7 @@ export type ErrorCode =
   | 'data-directory' // the store has another format, or the data directory belongs to another node
   | 'deadlock' // lock waits formed a cycle, and this one was aborted to break it
   | 'disk' // a disk operation failed: the disk is full, read-only or faulty
+  | 'ended' // a saga run has ended, so it takes no message and gives no reply
   | 'forbidden' // the caller lacks the required permission
   | 'forgotten' // a known node ID started with an empty data directory, so its Raft vote is lost
   | 'invalid' // the request itself is wrong
@@ -27,6 +28,7 @@ export type ErrorCode =
   | 'job-failed' // a job exhausted its attempts
   | 'lease-lost' // the lease expired, was released, or never existed
   | 'not-acquired' // the wait for a lock ended while another holder still had it
+  | 'not-found' // a saga run does not exist, or was removed
   | 'not-leader' // this node cannot serve the request and knows no leader that can
   | 'not-unique' // another row has the same value in a unique index, or an SQL transaction repeats an idempotency key
   | 'overloaded' // too many requests are in flight: slow down and retry

@@ -7,7 +7,7 @@ import { joinAttempt } from '../transaction/attempt.ts'
 import { write } from '../transaction/creations.ts'
 import type { Changes, WriteSet } from '../transaction/participant.ts'
 import type { Tx } from '../transaction/tx.ts'
-import { newMessage, refuseNotRunning } from './messages.ts'
+import { newMessage } from './messages.ts'
 import { checkSagaId } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/send-message.ts'
 
@@ -43,8 +43,13 @@ export function sendInTransaction(
       for (const operation of operations) write(changes, operation)
       return true
     }
-    if (!(await sendMessage(context, saga, id, message, { ...call, key, hasTimestamp: true, commit })))
-      refuseNotRunning(saga, id)
+    await sendMessage(context, saga, id, message, {
+      ...call,
+      key,
+      hasTimestamp: true,
+      mustArrive: true,
+      commit,
+    })
   })
 }
 

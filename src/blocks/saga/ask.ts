@@ -8,7 +8,6 @@ import { newIdentity, nextMoment } from '../queue/job-id.ts'
 import { QuestionRefused } from './admin.ts'
 import { findFailure } from './awaited-failure.ts'
 import { readSaga } from './inspect.ts'
-import { refuseNotRunning } from './messages.ts'
 import { readRun } from './storage/decode-rows.ts'
 import { replyNameOf } from './storage/derived-ids.ts'
 import type { Message } from './storage/inbox.ts'
@@ -55,7 +54,7 @@ export async function ask(
   const cursor = store.cursor({ signal }).catch(() => undefined)
   const deliverFirst = deliveryOf(context, saga, id)
   const call = { signal, key, identity, hasTimestamp: true, deliverFirst, after: cursor, onSent }
-  if (!(await sendMessage(context, saga, id, { ...message, replyTo }, call))) refuseNotRunning(saga, id)
+  await sendMessage(context, saga, id, { ...message, replyTo }, { ...call, mustArrive: true })
   const name = `the saga ${saga}/${id}`
   const { reply } = await awaitRange(context, endAndRepliesRange(saga, id), options, {
     missingAt: sent === undefined ? undefined : await cursor,
@@ -87,7 +86,7 @@ export async function ask(
       if (found !== undefined && !found.isPending) return found
       if (run.endedAt === undefined) return undefined
       const state = isStopped(run) ? 'stopped' : run.phase
-      const code = state === 'stopped' || state === 'undone' ? state : 'invalid'
+      const code = state === 'stopped' || state === 'undone' ? state : 'ended'
       throw new DureError(
         code,
         `${name} is ${state}, and has not replied to ${message.name}: reply with message.reply in steps.messages`,

@@ -1,5 +1,4 @@
 import { toJson } from '../../foundation/json/to-json.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
 import { checkMessageName, type Message } from './storage/inbox.ts'
 
@@ -9,9 +8,3 @@ export function newMessage(name: string, data: unknown, idempotencyKey: string |
   if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
   return { name, data: data === undefined ? undefined : (JSON.parse(toJson(data)) as unknown) }
 }
-
-export const refuseNotRunning = (saga: string, id: string): never =>
-  refuseArgument(
-    `the saga ${saga}/${id} is not running`,
-    'start it before you send a message; a saga that has ended receives no messages',
-  )

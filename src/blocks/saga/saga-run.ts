@@ -29,7 +29,7 @@ import { type AskOptions, ask } from './ask.ts'
 import { findFailure } from './awaited-failure.ts'
 import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { lendingSlot } from './lend-slot.ts'
-import { newMessage, refuseNotRunning } from './messages.ts'
+import { newMessage } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
 import { readRun } from './storage/decode-rows.ts'
 import { deliveryOf, putIncoming } from './storage/incoming.ts'
@@ -53,7 +53,10 @@ export interface SendOptions extends CallOptions, Partial<JoinOptions> {
 export interface RetrySagaOptions extends CallOptions {
   /** Compensates this step and those that began after it, and repeats them with new keys. */
   readonly from?: string | undefined
-  /** With `from`: the run and its new children get the messages of those steps again, in order. By default they are dropped, with a warning. */
+  /**
+   * Required if the steps that `from` repeats, or their children, have received messages. `true` delivers these again, in
+   * order, and `false` drops them.
+   */
   readonly keepMessages?: boolean | undefined
   /**
    * Lets changed code fail the run, end it or begin a new step before it is back where the run had stopped, and skip the
@@ -167,7 +170,7 @@ export class SagaRun<Result = unknown> {
    * `idempotencyKey`, it is received once, however often it is sent, and a repeat succeeds even after the saga has ended.
    * The concurrent sends of one process share a commit, and keep the order of their calls.
    *
-   * Errors: `invalid` when the saga does not exist or has ended. With `tx`, a worker logs that instead.
+   * Errors: `ended` if the run has ended, and `not-found` if it does not exist. With `tx`, a worker logs that instead.
    */
   send(name: string, message?: unknown, options: SendOptions = {}): Promise<void> {
     return inFlight(this.#context, 'run.send', this.#send(name, message, options))
@@ -191,9 +194,8 @@ export class SagaRun<Result = unknown> {
       return this.#join(() => putIncoming(this.#context, this.#saga, this.id, incoming), { ...call, tx })
     }
     const deliverFirst = deliveryOf(this.#context, this.#saga, this.id)
-    const send = { ...call, key, identity, hasTimestamp: true, deliverFirst }
-    if (!(await sendMessage(this.#context, this.#saga, this.id, sent, send)))
-      refuseNotRunning(this.#saga, this.id)
+    const send = { ...call, key, identity, hasTimestamp: true, mustArrive: true, deliverFirst }
+    await sendMessage(this.#context, this.#saga, this.id, sent, send)
   }
 
   /**
@@ -204,7 +206,8 @@ export class SagaRun<Result = unknown> {
    * ```
    *
    * Errors: `not-acquired` after `waitMs`, in which case the saga may still handle the message. If the saga ends without a
-   * reply: `undone`, `stopped`, or `invalid` if it is done. `invalid` also if it had ended before.
+   * reply: `undone`, `stopped`, or `ended` if it is done, each with the outcome `unknown`. Like `send`, it throws `ended`
+   * or `not-found` with the outcome `failed` if the message was not accepted.
    */
   async ask<Reply = unknown>(name: string, message?: unknown, options: AskOptions = {}): Promise<Reply> {
     const names = { waitMs: true, signal: true, idempotencyKey: true } as const
@@ -279,7 +282,8 @@ export class SagaRun<Result = unknown> {
    * false if the saga is not stuck.
    *
    * Errors: `invalid` if the saga has not started the step `from`, or is stuck in its compensation. Without `from`, also
-   * if the function ran steps because of the failure, as in a `catch` block.
+   * if the function ran steps because of the failure, as in a `catch` block. With `from`, also if the repeated steps have
+   * received messages, and `keepMessages` is not set.
    */
   async retry(options: RetrySagaOptions = {}): Promise<boolean> {
     checkNames(
@@ -296,14 +300,14 @@ export class SagaRun<Result = unknown> {
 
   /**
    * Starts a compensated saga again, with its stored input. Steps that were compensated or that `repeat` names get new
-   * keys, and the others keep theirs, also in children and fan-outs. It logs `restart-repeats` if it cannot. Returns false
-   * if it is not `undone`.
+   * keys, and the others keep theirs, also in children and fan-outs. Returns false if it is not `undone`.
    *
    * ```ts
    * await signUp.get(id).restart({ repeat: ['credit'] })
    * ```
    *
-   * Errors: `invalid` for a child saga, which its parent repeats.
+   * Errors: `invalid` for a child saga, which its parent repeats, and if the restart may repeat an effect of a step that
+   * `repeat` does not name.
    */
   async restart(options: RestartSagaOptions = {}): Promise<boolean> {
     refuseDryRun('run.restart', options)
@@ -318,8 +322,8 @@ export class SagaRun<Result = unknown> {
 
   /**
    * Completes a waiting step (one that waits for a retry, a time or a message) with this result. While the saga is
-   * being compensated, it marks the step as compensated instead. Returns false if the step does not exist or has
-   * nothing left to do.
+   * being compensated, it skips the step's compensation instead. The step's state becomes `skipped` or `undo-skipped`.
+   * Returns false if the step does not exist or has nothing left to do.
    */
   skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
     const encoded = encodeResult(result, `the result of the step ${step}`)

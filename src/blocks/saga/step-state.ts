@@ -3,7 +3,16 @@ import { isStopped, NEVER, type RunRecord, type StepRecord } from './storage/sag
 
 export interface StepState {
   readonly name: string
-  readonly state: 'done' | 'failed' | 'running' | 'stopped' | 'undone' | 'waiting'
+  /** `skipped` and `undo-skipped` mean that `run.skip` has replaced the step or its compensation. */
+  readonly state:
+    | 'done'
+    | 'failed'
+    | 'running'
+    | 'skipped'
+    | 'stopped'
+    | 'undo-skipped'
+    | 'undone'
+    | 'waiting'
   readonly beganAtMs: number
   readonly endedAtMs?: number
   readonly failures: number
@@ -44,7 +53,9 @@ export function stepStateOf(name: string, record: StepRecord, nowMs: number, run
   const isWaiting = isPending && !hasSagaEnded
   // The saga ended while this step was still waiting.
   const isAbandoned = isPending && hasSagaEnded && record.undo === undefined
-  const state = isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting)
+  const stored = isAbandoned ? (failures > 0 ? 'failed' : 'undone') : stateOf(record, isWaiting)
+  // The end of the saga has aborted the attempt.
+  const state = stored === 'running' && hasSagaEnded && record.isAttempting ? 'stopped' : stored
   return {
     name,
     state: isStopped(run) ? stateAtStop(record, run.endedAt!) : state,
@@ -66,8 +77,12 @@ function stateAtStop(record: StepRecord, stoppedAtMs: number): StepState['state'
   return state === 'running' || state === 'waiting' ? 'stopped' : state
 }
 
-function stateOf({ end, undo, untilMs, failures }: StepRecord, isWaiting: boolean): StepState['state'] {
-  if (undo === 'done') return 'undone'
+function stateOf(
+  { end, undo, untilMs, failures, skipped }: StepRecord,
+  isWaiting: boolean,
+): StepState['state'] {
+  if (undo === 'done') return skipped === 'undo' ? 'undo-skipped' : 'undone'
+  if (skipped === 'step') return 'skipped'
   if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
   if (isWaiting) return 'waiting'
   // A sleep does not always record its end, so one that is no longer waiting counts as done.

@@ -22,7 +22,7 @@ export interface RestartSelection extends CallOptions {
 export interface StepInDoubt {
   /** The name that `repeat` takes. */
   readonly name: string
-  /** Why a restart cannot keep what the step has done, in at least one run. `retryMany` refuses such a run unless `repeat` names the step. */
+  /** Why a restart cannot keep what the step has done, in at least one run. Such a run is refused unless `repeat` names the step. */
   readonly unprotectedReason?: string | undefined
 }
 

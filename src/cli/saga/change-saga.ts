@@ -18,12 +18,17 @@ import type { SagaName } from './saga-name.ts'
 type RetryOptions = GlobalOptions & {
   readonly from?: string
   readonly keepMessages?: boolean
+  readonly dropMessages?: boolean
   readonly acceptChanges?: boolean
 }
 
+const keepMessagesOf = ({ keepMessages, dropMessages }: RetryOptions): boolean | undefined =>
+  dropMessages ? false : keepMessages
+
 /** Implements `dure saga retry`. */
 export function retrySaga(context: CommandContext, name: SagaName, options: RetryOptions): Promise<void> {
-  const { from, keepMessages, acceptChanges } = options
+  const { from, acceptChanges } = options
+  const keepMessages = keepMessagesOf(options)
   return change(
     context,
     name,
@@ -53,13 +58,14 @@ export async function retryAll(
       readonly limit?: number
     },
 ): Promise<void> {
-  const { state, key, from, keepMessages, acceptChanges, limit, timeoutMs, json } = options
+  const { state, key, from, acceptChanges, limit, timeoutMs, json } = options
+  const keepMessages = keepMessagesOf(options)
   const selection = { key, limit, timeoutMs, signal: context.shell.interrupted }
   const retried = await withStore(context, options, 'saga retry-all', async (store) => {
     const find = () => stepsInDoubt({ store, runtime: nodeTime }, name, selection)
     // A restart with `--from` is refused, so an answer would be wasted.
     const isRestart = state === 'undone' && from === undefined
-    const question = { subject: `the failed runs of ${name}`, isBulk: true, find }
+    const question = { subject: `the failed runs of ${name}`, find }
     const choice = await chooseRepeat(context, options, isRestart ? question : undefined)
     if (choice === undefined) return undefined
     return withRepairWarnings(context, { ...choice, json }, (logger) =>
@@ -84,7 +90,7 @@ export async function restartSaga(
   const isChanged = await withStore(context, options, 'saga restart', async (store) => {
     const blocks = { store, runtime: nodeTime }
     const find = () => stepsInDoubt(blocks, saga, { id, timeoutMs, signal: context.shell.interrupted })
-    const choice = await chooseRepeat(context, options, { subject: `${saga}/${id}`, isBulk: false, find })
+    const choice = await chooseRepeat(context, options, { subject: `${saga}/${id}`, find })
     if (choice === undefined) return undefined
     return withRepairWarnings(context, { ...choice, json }, (logger) =>
       new SagaRun({ ...blocks, monitor: new Monitor(logger) }, saga, id, true).restart({
@@ -92,7 +98,7 @@ export async function restartSaga(
         timeoutMs,
       }),
     )
-  })
+  }).catch(rethrowWithFlags)
   if (isChanged !== undefined) report(context, name, isChanged, { yes: 'was restarted', no: 'is not undone' })
 }
 

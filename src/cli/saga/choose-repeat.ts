@@ -45,7 +45,6 @@ function addStep(step: string, earlier: readonly string[] = []): readonly string
 interface Question {
   /** The run or runs, such as `trip/o-17`. */
   readonly subject: string
-  readonly isBulk: boolean
   readonly find: () => Promise<StepsInDoubt>
 }
 
@@ -77,7 +76,7 @@ export async function chooseRepeat(
 /** The explanation follows the list, so that it is still on the screen after hundreds of names. */
 function describeDoubts(
   { shell, styles }: CommandContext,
-  { subject, isBulk }: Question,
+  { subject }: Question,
   { steps, isComplete }: StepsInDoubt,
 ): string {
   const paragraph = (text: string): string =>
@@ -91,9 +90,7 @@ function describeDoubts(
   const notes = [
     'Choose those whose effect is gone, for example because the undo of another step removed it. They start afresh, while the others keep their idempotency keys and confirmed results.',
     steps.some((step) => step.unprotectedReason) &&
-      (isBulk
-        ? 'A run with a step that cannot be kept is restarted only if you choose that step.'
-        : 'A step that cannot be kept may repeat its effect even if you do not choose it.'),
+      'A run with a step that cannot be kept is restarted only if you choose that step.',
     !isComplete && 'There are more steps than are listed here. Only "all" includes them.',
   ]
   return [

@@ -11,6 +11,8 @@ export const tones: Readonly<Record<SagaSummary['state'] | StepState['state'], T
   undoing: 'warn',
   undone: 'warn',
   stopped: 'quiet',
+  skipped: 'warn',
+  'undo-skipped': 'warn',
   stuck: 'bad',
   failed: 'bad',
 }
@@ -45,10 +47,10 @@ export const withFlags = (message: string): string =>
     .replace('or cancel the run', 'or use dure saga undo')
     .replace('retry({ acceptChanges: true })', 'dure saga retry --accept-changes')
     .replace(/(without|leave out) `from`/, '$1 --from')
-    .replace(
-      'name them in `repeat` or restart the run by its id',
-      'name each with --repeat STEP, or use dure saga restart',
-    )
+    .replace('that may run again in `repeat`', 'that may run again with --repeat STEP')
+    .replace('An empty `repeat`', '--repeat-none')
+    .replace('keepMessages: true', '--keep-messages')
+    .replace('keepMessages: false', '--drop-messages')
     .replace(
       'use the state undone, or `from` for stuck runs',
       '--repeat, --repeat-all and --repeat-none need --state undone; for stuck runs, use --from STEP',

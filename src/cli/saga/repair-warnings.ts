@@ -20,9 +20,7 @@ export async function withRepairWarnings<Result>(
   const logger: Logger = {
     warn(fields, message) {
       if (fields.event === 'restart-in-doubt') warnings.push(describeDoubt(fields.steps as string[], repeat))
-      else if (fields.event === 'restart-repeats') warnings.push(message)
-      else if (fields.event === 'message-dropped')
-        warnings.push(message.replace('keepMessages', '--keep-messages'))
+      else if (fields.event === 'message-dropped') warnings.push(message)
       else nodeTime.logger.warn(fields, message)
     },
     error: (fields, message) => nodeTime.logger.error(fields, message),

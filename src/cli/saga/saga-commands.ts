@@ -71,6 +71,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .description('resume a stuck saga, or retry its failing step now')
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
     .option('--keep-messages', 'with --from, deliver the messages of those steps again')
+    .addOption(dropMessagesOption())
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))
   const retryAllCommand = saga
@@ -84,6 +85,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .option('--key <key>', 'only sagas with this key')
     .option('--from <step>', 'also compensate and repeat this step and the later ones')
     .option('--keep-messages', 'with --from, deliver the messages of those steps again')
+    .addOption(dropMessagesOption())
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000))
     .action((name, _own, command) => retryAll(context, name, command.optsWithGlobals()))
@@ -96,7 +98,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .command('skip')
     .argument('<saga/id>', '', sagaName)
     .argument('<step>')
-    .description('mark a waiting step as done, or as compensated')
+    .description('skip a waiting step, or its compensation')
     .option('--result <json>', 'the result that the step returns')
     .action((name, step, _own, command) => skipStep(context, name, step, command.optsWithGlobals()))
   saga
@@ -132,3 +134,6 @@ export function addSagaCommands(program: Command, context: CommandContext): void
       showChoreographies(context, topics, key, command.optsWithGlobals()),
     )
 }
+
+const dropMessagesOption = (): Option =>
+  new Option('--drop-messages', 'with --from, drop the messages of those steps').conflicts('keepMessages')

@@ -52,7 +52,7 @@ export async function askSaga(
     await writeData(context, `${printable(JSON.stringify(reply))}\n`)
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    const { code, outcome, retryable } = error
+    const { code, retryable } = error
     if (code === 'not-acquired' && retryable) {
       const problem = `${saga}/${id} has the message ${name}, but has not replied within ${formatDuration(waitMs)}`
       throw new DureError(code, printable(`${problem}: to wait again, ${again}`), {
@@ -62,8 +62,6 @@ export async function askSaga(
     }
     if (exitCodeOf(error) === exitCodes.unavailable || code === 'aborted')
       say(context, printable(`the message may have been sent: to avoid a second one, ${again}`))
-    // A run that has returned without a reply is a negative result, and not a mistake in the command line.
-    if (code !== 'invalid' || outcome !== 'unknown') throw error
-    throw new DureError('not-acquired', printable(error.message), { outcome })
+    throw error
   }
 }

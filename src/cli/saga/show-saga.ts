@@ -153,7 +153,9 @@ const signs: Readonly<Record<StepState['state'], string>> = {
   done: '✓',
   failed: '✗',
   running: '▸',
+  skipped: '»',
   stopped: '■',
+  'undo-skipped': '»',
   undone: '↩',
   waiting: '…',
 }

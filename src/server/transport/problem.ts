@@ -7,7 +7,7 @@ export type Problem = Readonly<z.output<typeof problemSchema>>
 /** Every `code` that an error response can have. A test checks that none is missing. */
 export const PROBLEM_CODES = [
   ...(['aborted', 'closed', 'compacted', 'comparison-failed', 'corrupt', 'data-directory'] as const),
-  ...(['deadlock', 'disk', 'forbidden', 'forgotten', 'internal', 'invalid'] as const),
+  ...(['deadlock', 'disk', 'ended', 'forbidden', 'forgotten', 'internal', 'invalid'] as const),
   ...(['job-cancelled', 'job-expired', 'job-failed', 'lease-lost', 'not-acquired', 'not-found'] as const),
   'not-unique' as const,
   ...(['not-leader', 'overloaded', 'protocol', 'removed', 'session-expired', 'snapshot-expired'] as const),
@@ -30,7 +30,7 @@ export const problemDescriptions = {
   400: 'The request is invalid or has an unknown parameter. Nothing was changed.',
   403: 'The request is forbidden, or came from another site. Nothing was changed.',
   404: 'Not found.',
-  409: 'A snapshot or lease that the request depends on has expired, or a lock is held. Nothing was changed.',
+  409: 'A snapshot or lease that the request depends on has expired, a lock is held, or a saga run has ended. Nothing was changed.',
   410: 'The position has been compacted: read the current state and start again.',
   412: 'The expected version is not the current one. Nothing was changed.',
   413: 'The body is too large. Nothing was changed.',
@@ -79,6 +79,8 @@ function httpStatus(code: ErrorCode): number {
       return 400
     case 'forbidden':
       return 403
+    case 'not-found':
+      return 404
     case 'comparison-failed':
       return 412
     case 'compacted':
@@ -87,6 +89,7 @@ function httpStatus(code: ErrorCode): number {
     case 'session-expired':
     case 'lease-lost':
     case 'deadlock':
+    case 'ended':
     case 'not-acquired':
     case 'not-unique':
     case 'job-cancelled':

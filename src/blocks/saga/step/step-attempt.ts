@@ -28,7 +28,7 @@ import { hasLost, type PendingCall } from '../execution/call-frame.ts'
 import { LOCKED_WAIT_MS_MAX } from '../execution/in-flight.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { Step, StepOptions } from '../steps.ts'
-import { LOSS_CAUSES } from '../storage/claimed-saga.ts'
+import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
 import { upgradeRetrying } from '../storage/decode-rows.ts'
 import { keptOf } from '../storage/derived-ids.ts'
 import { encodeResult } from '../storage/journal.ts'
@@ -67,8 +67,10 @@ interface Attempt extends AttemptOptions {
   isOverdue?: boolean
   /** The run, for log entries. */
   readonly where: string
-  /** Whether the attempt stands for one during which the worker died. */
+  /** Whether the attempt stands for one that began and has no stored outcome. */
   readonly wasLost: boolean
+  /** Whether `attempts` can run out, so that every start must be counted. */
+  readonly isLimited: boolean
   /** Set once the handler has ended without a confirmation. Its outcome stands only if a failover has lost none of `writes`. */
   unconfirmed?: { readonly step: Step; readonly writes: HandlerWrites | undefined }
 }
@@ -89,13 +91,14 @@ export async function attemptAndStore(
   const { attempts = Infinity } = given.options
   const timeline = scheduler.timelines.of(call)
   const { lagMs } = scheduler.lagOf(call)
-  // Recording the start of an attempt costs a commit, so it is done only after a lost claim. From then on, an attempt
-  // that loses the claim counts as failed.
+  // Recording the start of an attempt costs a commit. Without `attempts` it is done only after a lost claim, and only a
+  // further lost claim counts as a failure. With `attempts`, so does a shutdown that has not waited for the handler.
+  const isLimited = attempts < Number.MAX_SAFE_INTEGER
   const isSuspect = claimed.isRecovered || before.isAttempting !== undefined
-  const wasLost = claimed.isRecovered && before.isAttempting === true
+  const wasLost = (claimed.isRecovered || isLimited) && before.isAttempting === true
   const attempt: Attempt = {
     ...given,
-    ...(wasLost && { run: throwLost, isInternal: true }),
+    ...(wasLost && { run: () => throwLost(claimed), isInternal: true }),
     scheduler,
     call,
     record: asAttempted(before, { lagMs, isSuspect }),
@@ -104,6 +107,7 @@ export async function attemptAndStore(
     startedAtMs: scheduler.nowMs(),
     where: `saga ${claimed.saga}/${claimed.id}`,
     wasLost,
+    isLimited,
   }
   call.isRunning = true
   try {
@@ -112,7 +116,8 @@ export async function attemptAndStore(
     const isAtRisk =
       claimed.losses === 1 && !wasLost && frame.handler === undefined && attempt.number >= attempts
     using _turn = isAtRisk ? await awaitTurn(context.runtime, claimed, claimed.signal) : undefined
-    if (isSuspect && !wasLost) await scheduler.write(call, () => journal.write(name, asAttempting(before)))
+    if ((isSuspect || isLimited) && !wasLost)
+      await scheduler.write(call, () => journal.write(name, asAttempting(before)))
     const attempted = await timeline.whileRunning(lagMs ?? 0, () => attemptStep(attempt))
     if (attempted === undefined) {
       scheduler.aborted.set(name, withKeyUsedAt(before, attempt.keys.usedAtMs()))
@@ -143,10 +148,11 @@ export async function attemptAndStore(
   }
 }
 
-function throwLost(): never {
-  throw new DureError('lease-lost', `its worker lost the claim during the attempt. ${LOSS_CAUSES}`, {
-    outcome: 'unknown',
-  })
+function throwLost({ isRecovered }: ClaimedSaga): never {
+  const message = isRecovered
+    ? `its worker lost the claim during the attempt. ${LOSS_CAUSES}`
+    : 'the attempt was interrupted, for example by a shutdown, and may have had its effect'
+  throw new DureError('lease-lost', message, { outcome: 'unknown' })
 }
 
 /** Calls the handler, and returns the record of its outcome. Returns undefined if the attempt was interrupted, and so does not count. */
@@ -176,8 +182,10 @@ async function attemptStep(attempt: Attempt): Promise<StepRecord | undefined> {
   })
   attempt.isOverdue = handler.isOverdue
   let confirmed: StepEnd | undefined
+  // The fence precedes the write of the outcome, so it must not erase the start of the attempt.
+  const open = attempt.isLimited ? asAttempting(record) : record
   const lookUp = async (): Promise<true | undefined> =>
-    (confirmed = (await confirmation.fence(record)).end) && true
+    (confirmed = (await confirmation.fence(open)).end) && true
   const outcome = await handler.conclude(ending, lookUp, confirmation.isRequested)
   const { writes } = handler
   if (outcome.kind === 'finished' || outcome.kind === 'failed') {
@@ -305,8 +313,8 @@ function afterFailure(
   const stored = upgradeRetrying(journal.run, record)
   const before = stored?.retriedAt === retriedAt ? stored : undefined
   const crashes = (before?.crashes ?? 0) + Number(attempt.wasLost)
-  // The first crash is not among them, because the start of its attempt was not recorded.
-  const isCrashLoop = attempt.wasLost && crashes + 1 >= policy.crashesMax
+  // Without `attempts`, the first crash is not among them, because the start of its attempt was not recorded.
+  const isCrashLoop = attempt.wasLost && crashes + Number(!attempt.isLimited) >= policy.crashesMax
   const action = isCrashLoop || (listedAs !== undefined && requested === 'retry') ? 'fail' : requested
   const counts = { counted: number, failedAt: before?.sinceMs, hangs: before?.hangs }
   const dueAtMs = record.untilMs ?? startedAtMs

@@ -4,8 +4,8 @@ import { hasCode } from '../../core/classify-error.ts'
 import { readConcurrently } from '../../core/rows/read-concurrently.ts'
 import { readRun } from './decode-rows.ts'
 import { type Inbox, type Message, readInbox } from './inbox.ts'
-import { readSteps } from './remaining-effects.ts'
-import { isRepeated, type Progress, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
+import { type Run, readSteps } from './remaining-effects.ts'
+import { isRepeated, type Progress, rowKey, type StepRecord } from './saga-rows.ts'
 import { type TakenMessage, takenMessages, withTakenMessages } from './taken-messages.ts'
 import { isChildOf } from './tombstone.ts'
 
@@ -39,12 +39,6 @@ export interface ChildMessages {
   readonly unknown: readonly (readonly [step: string, reason: string])[]
 }
 
-interface Run {
-  readonly saga: string
-  readonly id: string
-  readonly run: RunRecord
-}
-
 type Call = readonly [step: string, record: StepRecord]
 
 /** Reads the messages of the children that these steps have started. They are final once those children have ended. */
@@ -57,9 +51,29 @@ export async function readChildMessages(
   return Array.fromAsync(readConcurrently(calls, (call) => readTree(store, parent, call)))
 }
 
+/** Returns a step of these children or their descendants that has received a message, or a call whose child cannot show that. */
+export async function findChildMessage(
+  store: KeyValueStore,
+  parent: Run,
+  steps: Iterable<Call>,
+): Promise<string | undefined> {
+  const find = async ([step, record]: Call): Promise<string | undefined> => {
+    const child = await readChild(store, parent, record)
+    if (typeof child !== 'object') return child && step
+    const own = takenMessages(child.steps).find((each) => !each.isSkipped && !isRepeated(child, each.record))
+    const inner = own?.step ?? (await findChildMessage(store, child, child.steps))
+    return inner && `${step}/${inner}`
+  }
+  const calls = [...steps].filter(([, { child }]) => child !== undefined)
+  for await (const found of readConcurrently(calls, find)) if (found !== undefined) return found
+  return undefined
+}
+
 async function readTree(store: KeyValueStore, parent: Run, [step, record]: Call): Promise<ChildMessages> {
   const child = await readChild(store, parent, record)
   if (typeof child !== 'object') return { step, taken: [], unknown: child ? [[step, child]] : [] }
+  // An operator has skipped its compensation, so it still uses its messages.
+  if (child.run.endedAt === undefined) return { step, taken: [], unknown: [[step, 'has not ended']] }
   // An unfinished retry of the child itself has already kept or dropped the messages of its steps.
   const own = takenMessages(child.steps).filter((each) => !isRepeated(child, each.record))
   const inner = await readChildMessages(store, child, child.steps)
@@ -90,8 +104,6 @@ async function readChild(
     const [stored, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)])
     const run = stored!.exists ? readRun(stored!, `the saga ${saga}/${id}`) : undefined
     if (run === undefined || !isChildOf(parent, run)) return end && 'was removed'
-    // An operator has skipped its compensation, so it still uses its messages.
-    if (run.endedAt === undefined) return 'has not ended'
     // The new child starts with its first generation, whose messages are no longer stored.
     if (run.generation) return 'has continued as new'
     return { saga, id, run, steps, inbox: readInbox(saga, id, inbox!).inbox }

@@ -24,7 +24,7 @@ const ENTRY_BYTES = 100
 /** The names serve only to ask the operator, so a run with many steps keeps the first. */
 const KEPT_NAMES_MAX = 100
 
-interface Run {
+export interface Run {
   readonly saga: string
   readonly id: string
   readonly run: RunRecord
@@ -47,11 +47,12 @@ export async function readSteps(
  * Whether the effect of a step is known to be gone, because it was compensated or failed with a business error. Any
  * other step may have had its effect, even one without a record. Compensating a fan-out without an `undo` only cancels jobs.
  */
-function isGone({ undo, jobs, end = {} }: StepRecord): boolean {
+function isGone({ undo, skipped, jobs, end = {} }: StepRecord): boolean {
+  const isUndone = undo === 'done' && skipped !== 'undo'
   const isRefused = 'failed' in end && end.failed.listedAs !== undefined
-  if (jobs === undefined) return undo === 'done' || isRefused
+  if (jobs === undefined) return isUndone || isRefused
   return (
-    (undo === 'done' && jobs.hasUndo !== false) ||
+    (isUndone && jobs.hasUndo !== false) ||
     (jobs.added === 0 && !jobs.retries) ||
     (isRefused && jobs.count === 1)
   )
@@ -62,7 +63,7 @@ export type Repeat = 'all' | readonly string[]
 
 interface Choices extends CallOptions {
   readonly repeat?: Repeat | undefined
-  /** Whether a fan-out with confirmed jobs keeps their results, instead of adding them again. */
+  /** Whether a fan-out with confirmed jobs keeps their results, instead of being unprotected. */
   readonly keepsConfirmedJobs?: boolean | undefined
 }
 

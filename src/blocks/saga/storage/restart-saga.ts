@@ -33,9 +33,6 @@ function listed(steps: readonly string[]): string {
   return `${steps.slice(0, STEPS_NAMED_MAX).join(', ')}${more}`
 }
 
-const describeRepeats = (unprotected: ReadonlyMap<string, string>): string =>
-  `may repeat uncompensated effects of ${listed([...unprotected].map(([step, why]) => `${step} (${why})`))}`
-
 /** Warns of the steps that were kept without the caller's consent, and of names in `repeat` that may be misspelled. */
 export function warnOfAssumptions(
   context: BlockContext,
@@ -70,7 +67,7 @@ function mayHaveReversedJobs(steps: ReadonlyMap<string, StepRecord>): boolean {
 
 /**
  * Starts a compensated saga again, as a new generation. Returns undefined if it is not `undone`. If that may repeat an
- * effect that `repeat` does not name, it warns, or with `isBulk` throws `invalid`.
+ * effect that `repeat` does not name, it throws `invalid`. `isBulk` leaves out the runs that an operator has ended, and children.
  */
 export async function restartSaga(
   context: BlockContext,
@@ -80,7 +77,7 @@ export async function restartSaga(
 ): Promise<Assumptions | undefined> {
   // What transactions have sent so far is meant for the generation that has ended.
   await deliverIncoming(context, saga, { id, signal: call.signal, timeoutMs: call.timeoutMs })
-  const effects = await updateSaga<RemainingEffects | undefined>(
+  return updateSaga<RemainingEffects | undefined>(
     context,
     saga,
     id,
@@ -97,14 +94,15 @@ export async function restartSaga(
       const steps = await readSteps(context.store, { saga, id }, call)
       // A new child would continue the work that an operator has stopped.
       if (isBulk && [...steps.values()].some(hasStoppedChild)) return [undefined, undefined]
-      // In every release, a single restart without `repeat` has added confirmed jobs again.
-      const keepsConfirmedJobs = repeat !== undefined || (isBulk === true && !mayHaveReversedJobs(steps))
+      // Only the caller can know whether later code has reversed confirmed jobs.
+      const keepsConfirmedJobs = repeat !== undefined || !mayHaveReversedJobs(steps)
       const effects = new RemainingEffects(context, { ...call, repeat, keepsConfirmedJobs })
       const keptKeys = await effects.keep({ saga, id, run }, steps)
-      if (isBulk && effects.unprotected.size > 0)
+      const unprotected = [...effects.unprotected].map(([step, why]) => `${step} (${why})`)
+      if (unprotected.length > 0)
         refuseArgument(
-          `the saga ${saga}/${id} was not restarted, because that ${describeRepeats(effects.unprotected)}`,
-          'check these steps, and name them in `repeat` or restart the run by its id',
+          `the saga ${saga}/${id} was not restarted, because that may repeat uncompensated effects of ${listed(unprotected)}`,
+          `check these steps, and name those that may run again in \`repeat\`${keepsConfirmedJobs ? '' : '. An empty `repeat` keeps confirmed jobs'}`,
         )
       // A question that is repeated after the restart is new. If the run has changed, the update conflicts too.
       await deleteRows(context.store, repliesRange(saga, id), [runRow])
@@ -128,12 +126,4 @@ export async function restartSaga(
       return [{ run: next, inbox: { messages: [], keys: [] }, more }, effects]
     },
   )
-  if (effects !== undefined && effects.unprotected.size > 0) {
-    const where = `saga ${saga}/${id}`
-    logOf(context).warn(
-      { event: 'restart-repeats', where },
-      `${where}: the restart ${describeRepeats(effects.unprotected)}`,
-    )
-  }
-  return effects
 }

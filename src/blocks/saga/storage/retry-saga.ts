@@ -1,8 +1,9 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { findChildMessage } from './child-messages.ts'
 import type { Inbox } from './inbox.ts'
-import { readSteps } from './remaining-effects.ts'
+import { type Run, readSteps } from './remaining-effects.ts'
 import { putReply, replyKey } from './replies.ts'
 import {
   DATA_BYTES_MAX,
@@ -16,7 +17,6 @@ import {
   type StepRecord,
 } from './saga-rows.ts'
 import {
-  logDropped,
   replyStepOf,
   type TakenMessage,
   takenMessages,
@@ -41,8 +41,8 @@ interface Rewind {
   readonly taken: readonly TakenMessage[]
   /** The `replyTo` of the questions among them that have no reply. */
   readonly unanswered: readonly string[]
-  /** The `order` of each step among them that has started a child. */
-  readonly calls: readonly number[]
+  /** The steps among them that have started a child. */
+  readonly calls: readonly (readonly [step: string, record: StepRecord])[]
 }
 
 /** Resumes a stuck saga. Its worker then changes the journal (`worker/repair.ts`). Returns false if it is not stuck. */
@@ -52,6 +52,10 @@ export async function retrySaga(
   id: string,
   { from, keepMessages, acceptChanges, isBulk, ...call }: RetryCall = {},
 ): Promise<boolean> {
+  if (keepMessages !== undefined && typeof keepMessages !== 'boolean')
+    refuseArgument(`keepMessages is ${described(keepMessages)}`, 'use true or false')
+  // Without the option, the only messages are those that no step has received yet, and these are always kept.
+  const keeps = keepMessages !== false
   const retried = await updateSaga<Rewind | boolean>(context, saga, id, call, async ({ run, inbox }) => {
     const update = resumed(context, run)
     if (update === undefined) return [undefined, false]
@@ -70,8 +74,12 @@ export async function retrySaga(
     if (!steps.has(from))
       refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const rewind = rewindTo(from, { run, steps })
+    if (keepMessages === undefined) await refuseIfReceived(context, { saga, id, run }, rewind)
     // The children may still get messages, so the worker collects theirs after it has compensated them.
-    const keptCalls = [...(run.repair?.keptCalls ?? []), ...(keepMessages ? rewind.calls : [])]
+    const keptCalls = [
+      ...(run.repair?.keptCalls ?? []),
+      ...(keeps ? rewind.calls.map(([, { order }]) => order) : []),
+    ]
     const next: RunRecord = {
       ...update.run,
       round: rewind.round,
@@ -79,13 +87,12 @@ export async function retrySaga(
       frontier,
       scopesUndo: true,
     }
-    const kept = keepMessages &&
-      rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
+    const kept = keeps && rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
     return [{ run: next, ...kept }, rewind]
   })
   if (typeof retried !== 'object') return retried ?? false
-  if (keepMessages) warnOfUnkept(context, { saga, id }, retried.taken)
-  else await dropMessages(context, saga, id, retried)
+  if (keeps) warnOfUnkept(context, { saga, id }, retried.taken)
+  else await refuseQuestions(context, saga, id, retried)
   return true
 }
 
@@ -100,11 +107,26 @@ function rewindTo(from: string, { run, steps }: Progress): Rewind {
   const isNewlyRepeated = (record: StepRecord): boolean =>
     rootOf(steps, record).order >= fromOrder && !isRepeated({ run, steps }, record)
   const taken = takenMessages(steps).filter(({ record }) => isNewlyRepeated(record))
-  const calls = records.filter((record) => record.child && isNewlyRepeated(record)).map(({ order }) => order)
+  const calls = [...steps].filter(([, record]) => record.child && isNewlyRepeated(record))
   const unanswered = taken.flatMap(({ step, message }) =>
     steps.has(replyStepOf(step)) ? [] : (message.replyTo ?? []),
   )
   return { fromOrder, round, taken, unanswered, calls }
+}
+
+/** Keeping a wrong message is as harmful as dropping a right one, so the caller must choose. */
+async function refuseIfReceived(
+  { store }: BlockContext,
+  parent: Run,
+  { taken, calls }: Rewind,
+): Promise<void> {
+  const own = taken.find(({ isSkipped }) => !isSkipped)?.step
+  const step = own ?? (await findChildMessage(store, parent, calls))
+  if (step === undefined) return
+  refuseArgument(
+    `the saga ${parent.saga}/${parent.id} was not retried, because that repeats the step ${step}, which ${own === undefined ? 'may have' : 'has'} received a message`,
+    'pass keepMessages: true to deliver such messages again, or keepMessages: false to drop them',
+  )
 }
 
 function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
@@ -117,30 +139,19 @@ function refilled(inbox: Inbox, { taken }: Rewind, name: string): Inbox {
   )
 }
 
-async function dropMessages(
+async function refuseQuestions(
   context: BlockContext,
   saga: string,
   id: string,
-  { taken, unanswered }: Rewind,
+  { unanswered }: Rewind,
 ): Promise<void> {
-  logDropped(
-    context,
-    { saga, id },
-    taken,
-    (messages) =>
-      `the retry drops ${messages} that the run had received. Send what is still needed again, with new idempotency keys; a retry with keepMessages does that itself`,
-  )
   const refusal = 'it took the message, and a retry from an earlier step has dropped it'
   for (const replyTo of unanswered)
     await context.store.commit({ operations: [putReply(replyKey(saga, id, replyTo), { refusal })] })
 }
 
 /** The run's frontier, with an operator's consent that the function does not get back to it. */
-async function waived(
-  context: BlockContext,
-  { saga, id, run }: { readonly saga: string; readonly id: string; readonly run: RunRecord },
-  call: RunCall,
-): Promise<Frontier> {
+async function waived(context: BlockContext, { saga, id, run }: Run, call: RunCall): Promise<Frontier> {
   const nextOrder = nextOrderOf(await readSteps(context.store, { saga, id }, call))
   return { generation: run.generation, orders: [], nextOrder, isWaived: true }
 }

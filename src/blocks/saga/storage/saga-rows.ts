@@ -268,6 +268,8 @@ export interface StepRecord extends Sealed {
    * saga rolls back. `done`: the compensation has run.
    */
   readonly undo?: 'asked' | 'done'
+  /** What `run.skip` has last replaced: the step itself, or its compensation. */
+  readonly skipped?: 'step' | 'undo'
   readonly undoFailures?: UndoFailures
   /** How many workers have lost their claim while this compensation was the next one. */
   readonly undoCrashes?: number | undefined
@@ -322,7 +324,7 @@ export interface StepRecord extends Sealed {
   readonly keyUses?: readonly string[] | undefined
   /** When an attempt that did not succeed first passed, or may have passed, the step's key to Dure. */
   readonly keyUsedAt?: number | undefined
-  /** Whether an attempt has begun and not ended. Recorded only once a worker has lost its claim at this step. */
+  /** Whether an attempt has begun and not ended. Recorded only with `attempts`, or after a lost claim. */
   readonly isAttempting?: boolean | undefined
 }
 

@@ -1,3 +1,4 @@
+import { DureError } from '../../../foundation/errors.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import { relyOnOriginals, withoutRecording } from '../../../ports/key-value/handler-writes.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
@@ -31,6 +32,8 @@ const sendsTo = (saga: string): AdmittedKind => ({
 
 export interface SendCall extends RunCall {
   readonly key: string | undefined
+  /** Whether to throw `ended` or `not-found` instead of returning false. */
+  readonly mustArrive?: boolean
   /** Whether the send time is stored with the message. */
   readonly hasTimestamp?: boolean
   /** The message is dropped if `continueAsNew` has restarted the saga since this generation. */
@@ -81,7 +84,8 @@ export async function sendMessage(
     return combineInCallOrder(context, queued, sendTogether(target, deliverFirst))
   }
   const decide = (snapshot: Snapshot) => append(target, snapshot, [request], options)
-  const [outcome = 'not-running'] = (await updateSaga(context, saga, id, options, decide, commit)) ?? []
+  const [outcome = notRunning(target, request, 'not-found')] =
+    (await updateSaga(context, saga, id, options, decide, commit)) ?? []
   if (typeof outcome === 'object') throw outcome.error
   return outcome !== 'not-running'
 }
@@ -113,16 +117,30 @@ function sendTogether(target: Target, deliverFirst: SendCall['deliverFirst']): A
     ) {
       for (const call of takeForOneCommit(calls))
         if (++call.request.conflicts === ATTEMPTS_MAX) call.reject(tooManyUpdates(saga, id))
-    } else if (ended.value === undefined) for (const call of calls) call.resolve(false)
+    } else if (ended.value === undefined)
+      for (const call of calls) settle(call, notRunning(target, call.request, 'not-found'))
     else
       for (const [at, outcome] of ended.value.entries()) {
         const call = taken[at]!
         if (outcome === 'appended' || outcome === 'duplicate')
           call.request.onSent?.(found!.run, outcome === 'appended' ? version : undefined)
-        if (typeof outcome === 'object') call.reject(outcome.error)
-        else call.resolve(outcome !== 'not-running')
+        settle(call, outcome)
       }
   }
+}
+
+function settle(call: CombinedCall<Send, boolean>, outcome: Outcome): void {
+  if (typeof outcome === 'object') call.reject(outcome.error)
+  else call.resolve(outcome !== 'not-running')
+}
+
+function notRunning({ saga, id }: Target, { mustArrive }: Send, code: 'ended' | 'not-found'): Outcome {
+  if (!mustArrive) return 'not-running'
+  const problem =
+    code === 'ended'
+      ? 'has ended, so it receives no messages: its state shows how it ended'
+      : 'does not exist or was removed: check the id, and start the run before you send a message'
+  return { error: new DureError(code, `the saga ${saga}/${id} ${problem}`) }
 }
 
 /** The name of the reply row that deduplicates a send, if it is a question with an idempotency key. */
@@ -156,10 +174,10 @@ async function append(
   const outcomes = sends.map((send): Outcome => {
     const { message, key, identity, generation, hasTimestamp } = send
     const reply = replyOf(send)
-    if (identity !== undefined && identity !== run.runId) return 'not-running'
+    if (identity !== undefined && identity !== run.runId) return notRunning(target, send, 'not-found')
     if (key !== undefined && inbox.keys.includes(key)) return 'duplicate'
     if (reply !== undefined && inbox.keys.length >= KEYS_MAX && asked.has(reply)) return 'duplicate'
-    if (run.phase === 'done' || run.phase === 'undone') return 'not-running'
+    if (run.phase === 'done' || run.phase === 'undone') return notRunning(target, send, 'ended')
     if (generation !== undefined && generation !== (run.generation ?? 0)) return 'not-running'
     try {
       inbox = withMessage(inbox, hasTimestamp ? { ...message, sentAt } : message, key, `${saga}/${id}`)!

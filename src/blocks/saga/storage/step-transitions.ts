@@ -5,7 +5,7 @@
  * | State       | Fields                             | Transition                          | Next state        |
  * | ----------- | ---------------------------------- | ----------------------------------- | ----------------- |
  * | no record   |                                    | newRecord, then asBegun             | open, waiting (1) |
- * | open        | order, beganAt                     | asAttempting, after a lost claim    | attempting        |
+ * | open        | order, beganAt                     | asAttempting (6)                    | attempting        |
  * |             |                                    | asAttempted, then one of:           |                   |
  * |             |                                    | - asReturned, asConfirmed, asFailed | ended             |
  * |             |                                    | - asConfirmedInTransaction          | unranked          |
@@ -24,14 +24,15 @@
  * 3. Despite its name, `isConfirmed` means "has no rank yet". `hasConfirmation` means that `tx.confirm` ended the step.
  * 4. Both apply before the end is first stored.
  * 5. A fan-out goes on to waiting with `asRetryingJobs`, or to ended with `asEnded` or `asFailedAgain`.
+ * 6. Only for a step with `attempts`, or after a lost claim. An operator's retry undoes it with `withoutAttempt`.
  *
  * A step that may have had an effect has a second state, which can change in any of the above:
  *
  * | State       | Fields                             | Transition                          | Next state        |
  * | ----------- | ---------------------------------- | ----------------------------------- | ----------------- |
- * | owed        | undo: 'asked', undoFailures        | asUndone                            | undone            |
+ * | owed        | undo: 'asked', undoFailures        | asUndone, asUndoSkipped             | undone            |
  * |             |                                    | asEarlierUndone, between two calls  | half undone       |
- * | half undone | undo: 'asked', isEarlierUndone     | asUndone                            | undone            |
+ * | half undone | undo: 'asked', isEarlierUndone     | asUndone, asUndoSkipped             | undone            |
  * | undone      | undo: 'done'                       |                                     |                   |
  *
  * A transition keeps the fields that it does not name.
@@ -221,7 +222,21 @@ export const withUndoCrashes = (record: StepRecord, undoCrashes: number | undefi
  * absence of `occurredAt`.
  */
 export const asSkipped = (record: StepRecord, { end, endedAt }: Ending): StepRecord =>
-  changed(record, { endedAt, untilMs: Math.floor(endedAt), end, rank: undefined, isConfirmed: undefined })
+  changed(record, {
+    endedAt,
+    untilMs: Math.floor(endedAt),
+    end,
+    rank: undefined,
+    isConfirmed: undefined,
+    skipped: 'step',
+  })
+
+/** `run.skip` lets the compensation go on without this step's undo. */
+export const asUndoSkipped = (record: StepRecord): StepRecord =>
+  changed(record, { undo: 'done', skipped: 'undo' })
+
+/** An operator's retry takes back the attempt that the run's failure has aborted. */
+export const withoutAttempt = (record: StepRecord): StepRecord => changed(record, { isAttempting: undefined })
 
 /**
  * A retry lets the step run again. This is the only transition that drops the fields that it does not name. With `dueAtMs`, a failed

@@ -17,7 +17,7 @@ import { type Inbox, putInbox, readInbox } from './inbox.ts'
 import { putRun } from './run-index.ts'
 import { enqueueSaga, jobOfSaga } from './saga-queues.ts'
 import { awaitsRepair, describeCleanup, hasFailed, type RunRecord, rowKey } from './saga-rows.ts'
-import { asSkipped, asUndone } from './step-transitions.ts'
+import { asSkipped, asUndoSkipped } from './step-transitions.ts'
 import { requestedStop, stopKey } from './stop-request.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
@@ -232,7 +232,7 @@ export async function releaseChild(context: BlockContext, saga: string, id: stri
 }
 
 /**
- * Completes a waiting step with `result`, or marks a step as compensated, and resumes the saga if it is stuck. Returns
+ * Completes a waiting step with `result`, or skips its compensation, and resumes the saga if it is stuck. Returns
  * false if the step does not exist or has nothing left to do.
  */
 export async function skipStep(
@@ -268,7 +268,7 @@ export async function skipStep(
     const nowMs = context.runtime.clock.wallMs()
     if (!isUndoing && record.kind === 'sleep' && record.untilMs! <= nowMs) return [undefined, false]
     const end = result === undefined ? {} : { result }
-    const next = isUndoing ? asUndone(record) : asSkipped(record, { end, endedAt: nowMs })
+    const next = isUndoing ? asUndoSkipped(record) : asSkipped(record, { end, endedAt: nowMs })
     const put: Operation = { kind: 'put', key, value: utf8(JSON.stringify(next)) }
     return [{ run: resumed(context, run)?.run ?? run, more: [put] }, true]
   })

@@ -10,7 +10,7 @@ import {
 import { jsonBytes } from '../storage/inbox.ts'
 import type { Journal } from '../storage/journal.ts'
 import { DATA_BYTES_MAX, isRepeated } from '../storage/saga-rows.ts'
-import { logDropped, warnOfUnkept } from '../storage/taken-messages.ts'
+import { warnOfUnkept } from '../storage/taken-messages.ts'
 
 /** Leaves room in the inbox, because the run may need a message before it starts its children again. */
 const INBOX_BYTES_MAX = 0.9 * DATA_BYTES_MAX
@@ -18,26 +18,20 @@ const INBOX_BYTES_MAX = 0.9 * DATA_BYTES_MAX
 const CHILDREN_PER_BATCH = 64
 
 /**
- * Keeps or reports the messages of the children that `retry({ from })` replaces. These children have been compensated,
+ * Keeps the messages of the children that `retry({ from })` replaces. These children have been compensated,
  * so they accept no further message. It can be repeated after a crash, until their steps are deleted.
  */
 export async function collectChildMessages(context: BlockContext, journal: Journal): Promise<void> {
   const { claimed, run, steps } = journal
   const parent = { saga: claimed.saga, id: claimed.id, run }
   const keptOrders = new Set(run.repair?.keptCalls)
-  const isKept = ({ step }: ChildMessages): boolean => keptOrders.has(steps.get(step)!.order)
-  const calls = [...steps].filter(([, record]) => record.child && isRepeated(journal, record))
+  const calls = [...steps].filter(
+    ([, record]) => keptOrders.has(record.order) && record.child && isRepeated(journal, record),
+  )
   while (calls.length > 0) {
     const batch = calls.splice(0, CHILDREN_PER_BATCH)
     const children = await journal.withRetries(() => readChildMessages(context.store, parent, batch))
-    await keep(context, journal, children.filter(isKept))
-    logDropped(
-      context,
-      claimed,
-      children.flatMap((each) => (isKept(each) ? [] : each.taken)),
-      (messages) =>
-        `the retry drops ${messages} that children had received. Send what is still needed to the new children; a retry with keepMessages does that itself`,
-    )
+    await keep(context, journal, children)
   }
 }
 

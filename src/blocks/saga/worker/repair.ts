@@ -19,6 +19,7 @@ import {
   asRetryingJobs,
   withJobs,
   withMessageConsumed,
+  withoutAttempt,
 } from '../storage/step-transitions.ts'
 import { lookUpJobs } from '../storage/unreported-jobs.ts'
 import { collectChildMessages } from './collect-child-messages.ts'
@@ -38,6 +39,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
     const root = rootOf(steps, record)
     return root.end === undefined || isRetried(root)
   }
+  const isByOperator = run.holds === undefined && run.repair?.earlier === undefined
   await collectChildMessages(context, journal)
   for (const [name, record] of [...steps].sort(([, left], [, right]) => right.order - left.order)) {
     const { jobs, takenFrom = [] } = record
@@ -54,7 +56,8 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
       const next = jobs === undefined ? open : await reopenJobs(context, journal, { record, open, jobs })
       if (next === undefined) return name
       await journal.write(name, next)
-    }
+    } else if (isByOperator && record.isAttempting && record.end === undefined)
+      await journal.write(name, withoutAttempt(record))
   }
   const reported = new Set(journal.inbox.messages.map(({ name }) => name))
   const earlier =

@@ -188,6 +188,8 @@ const ERROR_CODE_NUMBERS: Readonly<Record<ErrorCode, number>> = {
   'job-expired': 29,
   'not-unique': 30,
   stopped: 31,
+  ended: 32,
+  'not-found': 33,
 }
 
 const ERROR_CODES: readonly (ErrorCode | undefined)[] = Object.entries(ERROR_CODE_NUMBERS).reduce(

@@ -28,7 +28,7 @@ export const sagaAskRoute: Route = route({
   tag: 'sagas',
   summary: 'Sends a message to a `steps.messages` loop, and waits for its reply.',
   description:
-    'Responds with 200 if the run has accepted the message, and `status` says whether it has replied. Responds with 400 if the run does not exist or had already ended.',
+    'Responds with 200 if the run has accepted the message, and `status` says whether it has replied. Responds with 404 if the run does not exist, and with 409 and the code `ended` if it had already ended.',
   access: 'write',
   params: runParams,
   body: signal.extend({
@@ -73,6 +73,6 @@ function answerWithoutReply(error: unknown): AskAnswer {
   if (error instanceof QuestionRefused) return { status: 'refused', reason: message }
   if (code === 'not-acquired') return { status: retryable ? 'pending' : 'ended' }
   if (code === 'undone' || code === 'stopped') return { status: 'ended', state: code }
-  if (code === 'invalid' && outcome === 'unknown') return { status: 'ended', state: 'done' }
+  if (code === 'ended' && outcome === 'unknown') return { status: 'ended', state: 'done' }
   throw error
 }

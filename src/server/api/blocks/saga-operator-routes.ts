@@ -13,7 +13,8 @@ const from = stepName
   .optional()
   .meta({ description: 'Also compensates and repeats this step and the later ones.' })
 const keepMessages = z.boolean().optional().meta({
-  description: 'With `from`: the run gets the messages of those steps again. By default they are dropped.',
+  description:
+    'Required if the steps that `from` repeats, or their children, have received messages: `true` delivers these again, and `false` drops them.',
 })
 const acceptChanges = z.boolean().optional().meta({
   description:
@@ -37,7 +38,7 @@ const doubts = z.object({
       name: z.string().meta({ description: 'The name that `repeat` takes.' }),
       unprotected_reason: z.string().optional().meta({
         description:
-          'Why a restart cannot keep what the step has done. Unless `repeat` names the step, a bulk restart refuses the run, and a single one may repeat the effect.',
+          'Why a restart cannot keep what the step has done. Unless `repeat` names the step, the restart is refused.',
       }),
     }),
   ),
@@ -79,7 +80,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
     operationId: 'skipSagaStep',
     path: '/v1/sagas/{saga}/runs/{id}/skip',
     summary:
-      'Completes a waiting step with a result, or marks it as compensated if the run is being compensated.',
+      'Completes a waiting step with a result, or skips its compensation if the run is being compensated.',
     params: runParams,
     body: z.strictObject({ step: stepName, result: z.unknown().optional() }),
     response: changed,
@@ -95,7 +96,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
     params: runParams,
     body: z.strictObject({
       repeat: repeat.meta({
-        description: `${REPEAT} Without this field, unlike with \`[]\`, the confirmed jobs of a fan-out are added again.`,
+        description: `${REPEAT} A restart that may repeat the effect of another step gets 400.`,
       }),
     }),
     response: changed,

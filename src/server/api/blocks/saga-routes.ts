@@ -135,7 +135,11 @@ const runSummary = runName.extend({
 const runPage = pageOf(runSummary)
 const step = z.object({
   name: z.string(),
-  state: z.enum(['done', 'failed', 'running', 'stopped', 'undone', 'waiting']),
+  state: z
+    .enum(['done', 'failed', 'running', 'skipped', 'stopped', 'undo-skipped', 'undone', 'waiting'])
+    .meta({
+      description: '`skipped` and `undo-skipped`: an operator has skipped the step or its compensation.',
+    }),
   began_at_ms: z.number(),
   ended_at_ms: z.number().optional(),
   due_at_ms: z.number().optional().meta({ description: 'When the step is retried, or its wait ends.' }),
@@ -351,7 +355,7 @@ export const sagaRoutes: readonly Route[] = [
     summary:
       'Sends a message to `steps.receive` or `steps.messages`. It is buffered until the run gets there.',
     description:
-      'Responds with 400 if the run does not exist or has ended. With an `Idempotency-Key`, a repeated signal succeeds for 24 hours, even after the run has ended, and a different signal with that key gets 400.',
+      'Responds with 404 if the run does not exist, and with 409 and the code `ended` if it has ended. With an `Idempotency-Key`, a repeated signal succeeds for 24 hours, even after the run has ended, and a different signal with that key gets 400.',
     access: 'write',
     params: runParams,
     body: signal,

@@ -17,11 +17,10 @@ interface RepeatFieldProps {
   /** The route that lists the steps in doubt. */
   readonly path: string
   readonly query?: Query
-  readonly isBulk?: boolean
 }
 
 /** Lets the operator choose the steps that a restart starts afresh. It does not poll, so the list never moves under the pointer. */
-export function RepeatField({ path, query = {}, isBulk = false }: RepeatFieldProps) {
+export function RepeatField({ path, query = {} }: RepeatFieldProps) {
   const text = sagaText.value.repeat
   const [doubts, setDoubts] = useState<StepsInDoubt | Error>()
   const read = (): void => {
@@ -45,10 +44,10 @@ export function RepeatField({ path, query = {}, isBulk = false }: RepeatFieldPro
         </button>
       </p>
     )
-  return doubts.steps.length === 0 && doubts.is_complete ? null : <Choice {...doubts} isBulk={isBulk} />
+  return doubts.steps.length === 0 && doubts.is_complete ? null : <Choice {...doubts} />
 }
 
-function Choice({ steps, is_complete, isBulk }: StepsInDoubt & { readonly isBulk: boolean }) {
+function Choice({ steps, is_complete }: StepsInDoubt) {
   const text = sagaText.value.repeat
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set())
   const [isAll, setAll] = useState(false)
@@ -111,9 +110,7 @@ function Choice({ steps, is_complete, isBulk }: StepsInDoubt & { readonly isBulk
           ))}
         </div>
       </div>
-      {steps.some((step) => step.unprotected_reason) && (
-        <p class="hint">{isBulk ? text.refused : text.repeatedAnyway}</p>
-      )}
+      {steps.some((step) => step.unprotected_reason) && <p class="hint">{text.refused}</p>}
       {!is_complete && <p class="hint">{text.incomplete}</p>}
       <input type="hidden" name="repeat" value={JSON.stringify(isAll ? 'all' : [...chosen])} />
     </fieldset>

@@ -31,7 +31,9 @@ function FromField({ run }: { readonly run: RunDetails }) {
   // Only a retry from before the cleanup steps compensates them, and the last such step is the one that failed.
   const cleanupAt = run.steps.findIndex(({ name }) => cleanup?.includes(name))
   const completed = (
-    cleanup ? run.steps.slice(0, cleanupAt) : run.steps.filter(({ state }) => state === 'done')
+    cleanup
+      ? run.steps.slice(0, cleanupAt)
+      : run.steps.filter(({ state }) => state === 'done' || state === 'skipped')
   ).filter((step) => !isPatch(step))
   if (!run.awaits_repair || completed.length === 0) return null
   return (
@@ -52,9 +54,13 @@ function FromField({ run }: { readonly run: RunDetails }) {
         </select>
       </label>
       {hasFrom && (
-        <label class="choice">
-          <input type="checkbox" name="keep-messages" defaultChecked />
-          {retry.keepMessages}
+        <label>
+          {retry.messages}
+          <select name="messages" required>
+            <option value="">{retry.chooseMessages}</option>
+            <option value="keep">{retry.keepMessages}</option>
+            <option value="drop">{retry.dropMessages}</option>
+          </select>
         </label>
       )}
     </>
@@ -95,7 +101,7 @@ export function RetryAllButton({ saga, filter }: RetryAllProps) {
     filter.state === 'stuck' ? (
       <AcceptField />
     ) : (
-      <RepeatField path={apiPath`/v1/sagas/${saga}/steps-in-doubt`} query={{ key: filter.key }} isBulk />
+      <RepeatField path={apiPath`/v1/sagas/${saga}/steps-in-doubt`} query={{ key: filter.key }} />
     )
   return (
     <ChangeButton confirm={{ ...text, title, fields }} run={run}>
@@ -130,7 +136,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           run={(fields) =>
             change(run, 'retry', {
               from: fields.get('from') || undefined,
-              keep_messages: fields.has('keep-messages') || undefined,
+              keep_messages: fields.has('messages') ? fields.get('messages') === 'keep' : undefined,
               ...acceptedIn(fields),
             }).then(() => retry.done(run.id))
           }
@@ -216,6 +222,7 @@ export function SkipButton({ run, step }: { readonly run: RunDetails; readonly s
     !run.awaits_repair &&
     !run.is_retrying &&
     step.state !== 'undone' &&
+    step.state !== 'undo-skipped' &&
     !run.steps.some(isCompensationFailing)
   const isCompensation = isCandidate || isCompensationFailing(step)
   const isHolding = run.awaits_repair && step.state === 'failed'

@@ -22,6 +22,8 @@ export const tones: Readonly<Record<RunState | RunStep['state'] | 'cancelled', T
   undoing: 'warn',
   undone: 'neutral',
   stopped: 'neutral',
+  skipped: 'warn',
+  'undo-skipped': 'warn',
   done: 'good',
   stuck: 'bad',
   failed: 'bad',

@@ -23,6 +23,9 @@ export function StepNotes({ run, step }: StepProps) {
   const { failures, due_at_ms, child, jobs, error, error_details } = step
   return (
     <div class="notes">
+      {(step.state === 'skipped' || step.state === 'undo-skipped') && (
+        <span>{text.skippedBy[step.state]}</span>
+      )}
       {failures > 0 && <span>{text.failures(failures)}</span>}
       {due_at_ms !== undefined && (
         <span>
