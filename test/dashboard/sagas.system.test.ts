@@ -88,7 +88,7 @@ test.runIf(requireChromium())(
     await confirm('Retry', async () => {
       expect(await dialog.textContent()).toContain('went on to “release”')
       await dialog.getByRole('combobox').selectOption('mail')
-      expect(await dialog.getByLabel('Deliver the messages').isChecked()).toBe(true)
+      await dialog.getByLabel('Messages that the repeated steps').selectOption('keep')
     })
     expect(await order.get('caught').result()).toBe('sent')
   },

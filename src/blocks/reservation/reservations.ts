@@ -335,7 +335,9 @@ export class Reservations {
       } catch (error) {
         const steps = (await run.state())?.steps ?? []
         const message = steps.find(({ name }) => /^(confirm|cancel|give back) /.test(name))
-        const confirmed = steps.filter(({ name, state }) => name.startsWith('confirm ') && state === 'done')
+        const confirmed = steps.filter(
+          ({ name, state }) => name.startsWith('confirm ') && (state === 'done' || state === 'skipped'),
+        )
         const isApplied = message !== undefined && confirmed.length === needed?.length
         if (!isApplied && leftMs > 0 && hasCode(error, 'not-acquired')) continue
         if (message !== undefined) return message.name.startsWith('cancel') ? 'cancel' : 'confirm'

@@ -56,8 +56,8 @@ test('ask exits with 1 if the run ends without a reply, and both commands refuse
   })
   for (const verb of ['send', 'ask']) {
     expect(await saga(verb, 'cart/a', 'add')).toMatchObject({
-      code: 64,
-      stderr: expect.stringContaining('not running'),
+      code: 1,
+      stderr: expect.stringContaining('has ended'),
     })
     expect((await saga(verb, 'cart/a', 'add', '--data', 'tea')).stderr).toContain('is not JSON')
   }
@@ -77,16 +77,19 @@ test('show says how to resolve a run whose step is being retried', async () => {
   expect(await run.result({ waitMs: 0 })).toBe('paid')
 })
 
-test('retry --from keeps the later messages with --keep-messages, and otherwise names them', async () => {
+test('retry --from over received messages needs --keep-messages or --drop-messages', async () => {
   const { dure, run, saga } = await setUp()
   await run.send('pay')
   await dure.advance(60_000)
   const retry = ['retry', 'cart/a', '--from', 'changes 1']
   expect((await saga(...retry, '--keep-messages')).stderr).toBe('cart/a was resumed\n')
   await dure.advance(60_000)
-  expect((await saga(...retry)).stderr).toMatch(
-    /drops 1 message \(pay at the step changes 1\).*--keep-messages/,
-  )
+  expect(await saga(...retry)).toMatchObject({
+    code: 64,
+    stderr: expect.stringMatching(/--keep-messages.*--drop-messages/s),
+  })
+  expect((await saga(...retry, '--keep-messages', '--drop-messages')).code).toBe(64)
+  expect((await saga(...retry, '--drop-messages')).stderr).toBe('cart/a was resumed\n')
 })
 
 test('show says how to resolve a run whose compensation is being retried, and retry does so now', async () => {

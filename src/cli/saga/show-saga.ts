@@ -133,6 +133,7 @@ function rowOf(step: StepState, meaning = ''): Cell[] {
   const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs, child, result } = step
   const notes = [
     meaning,
+    skipNotes[state] ?? '',
     child === undefined ? '' : `child ${child.saga}/${child.id}`,
     jobs === undefined
       ? ''
@@ -147,6 +148,11 @@ function rowOf(step: StepState, meaning = ''): Cell[] {
     { text: endedAtMs === undefined ? '' : formatDuration(endedAtMs - beganAtMs) },
     { text: printable(notes.filter((note) => note !== '').join('; ') + returned).trimStart() },
   ]
+}
+
+const skipNotes: Partial<Record<StepState['state'], string>> = {
+  skipped: 'skipped by an operator',
+  'undo-skipped': 'compensation skipped by an operator',
 }
 
 const signs: Readonly<Record<StepState['state'], string>> = {

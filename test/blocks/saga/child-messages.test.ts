@@ -67,11 +67,16 @@ test('a second retry keeps the messages of a child again, and only once', async 
   expect([state, unreceived, dropped()]).toEqual(['done', undefined, []])
 })
 
-test('a retry without keepMessages names the messages of descendants, even if an earlier retry kept them', async () => {
-  const { retry, dropped } = await stuck({ depth: 1 })
+test('a retry over the messages of descendants needs keepMessages, even if an earlier retry kept them', async () => {
+  const { run, retry, dropped } = await stuck({ depth: 1 })
   await retry(true, { isDown: true })
-  expect(await retry(false)).toMatchObject({ state: 'waiting' })
-  expect(dropped()).toMatchObject([{ count: 2, steps: ['approval/inner/vote 0', 'approval/inner/vote 1'] }])
+  await expect(run.retry({ from: 'quote' })).rejects.toThrow(/approval\/inner\/vote 0.*keepMessages/)
+  expect([await retry(false), dropped()]).toMatchObject([{ state: 'waiting' }, []])
+})
+
+test('a retry over children that have received nothing needs no keepMessages', async () => {
+  const { run } = await stuck({ depth: 1, votes: [] })
+  expect(await run.retry({ from: 'quote' })).toBe(true)
 })
 
 test('the kept messages of a child that is not called again are unreceived', async () => {

@@ -86,7 +86,7 @@ test.for([
   await dure.advance(MINUTE)
   await (how === 'checkout' ? run.send(how) : run[how]())
   expect(await asking).toBe(code)
-  await expect(run.ask('add')).rejects.toThrow('is not running')
+  await expect(run.ask('add')).rejects.toThrow('has ended')
 })
 
 test('a loop in a losing branch keeps its messages, and the others pass to the next generation', async () => {

@@ -32,13 +32,23 @@ test('keepMessages delivers the later messages again, in order', async () => {
   expect(logged('message-dropped')).toEqual([])
 })
 
-test('without it, the retry names the messages that it drops, and rejects their questions', async () => {
+test('without it, the retry is refused, and changes nothing', async () => {
+  const { run, define, state } = await stuckCart()
+  const before = await state()
+  const refusal = { code: 'invalid', message: expect.stringMatching(/step changes 2.*keepMessages/) }
+  await expect(run.retry({ from: 'hold 1' })).rejects.toMatchObject(refusal)
+  await expect(define(cart(false)).retryMany({ state: 'stuck', from: 'hold 1' })).rejects.toMatchObject(
+    refusal,
+  )
+  await expect(run.retry({ from: 'hold 1', keepMessages: 'no' as never })).rejects.toThrow('true or false')
+  expect(await state()).toEqual(before)
+})
+
+test('keepMessages: false drops the messages, and rejects their questions', async () => {
   const { run, answer, logged } = await stuckCart()
-  await run.retry({ from: 'hold 1' })
+  await run.retry({ from: 'hold 1', keepMessages: false })
   expect(await answer).toContain('has dropped it')
-  expect(logged('message-dropped')).toMatchObject([
-    { steps: ['changes 2', 'changes 3', 'changes 4', 'where to'] },
-  ])
+  expect(logged('message-dropped')).toEqual([])
 })
 
 test('a retry whose messages do not fit into the inbox changes nothing', async () => {

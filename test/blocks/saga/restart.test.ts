@@ -80,31 +80,36 @@ test('children and grandchildren keep what was not compensated, and renew the ot
 })
 
 test.for([
-  { what: 'no undo', undo: undefined, isChanged: false, ids: 2, warnings: 0 },
-  { what: 'an undo', undo() {}, isChanged: false, ids: 6, warnings: 0 },
-  { what: 'other inputs', undo: undefined, isChanged: true, ids: 6, warnings: 2 },
-])(
-  'a fan-out with $what uses $ids job ids in three generations',
-  async ({ undo, isChanged, ids, warnings }) => {
-    const { dure, start, logged } = await failing()
-    const seen: string[] = []
-    const payouts = dure.queue<number, number>('payouts')
-    await payouts.work(({ id }) => seen.push(id))
-    const { restartTwice } = await start(async (steps) => {
-      const first = await steps.step('list', () => (isChanged ? seen.length : 0))
-      return steps.jobs('pay', payouts, [first, 1], undo && { undo })
-    })
-    expect(((await restartTwice()) as number[]).sort()).toEqual([5, 6])
-    expect([new Set(seen).size, logged('restart-repeats').length]).toEqual([ids, warnings])
-  },
-)
+  { what: 'no undo', undo: undefined, ids: 2 },
+  { what: 'an undo', undo() {}, ids: 6 },
+])('a fan-out with $what uses $ids job ids in three generations', async ({ undo, ids }) => {
+  const { dure, start } = await failing()
+  const seen: string[] = []
+  const payouts = dure.queue<number, number>('payouts')
+  await payouts.work(({ id }) => seen.push(id))
+  const { restartTwice } = await start((steps) => steps.jobs('pay', payouts, [0, 1], undo && { undo }))
+  expect(((await restartTwice()) as number[]).sort()).toEqual([5, 6])
+  expect(new Set(seen).size).toBe(ids)
+})
+
+test('a fan-out whose inputs have changed since the restart adds no jobs, unless repeat names it', async () => {
+  const { dure, start } = await failing()
+  const seen: string[] = []
+  const payouts = dure.queue<number, number>('payouts')
+  await payouts.work(({ id }) => seen.push(id))
+  const { restart } = await start(async (steps) =>
+    steps.jobs('pay', payouts, [await steps.step('list', () => seen.length)]),
+  )
+  await expect(restart()).rejects.toThrow('has other inputs than before the restart')
+  expect(await restart({ repeat: ['pay'] })).toEqual([2])
+})
 
 test.for([
   ['a removed child', 'its child was removed'],
   ['a child with generations', 'its child has continued as new'],
   ['a large result', 'its record is too large to keep'],
-] as const)('with %s, a bulk restart passes over the run, and a single one warns', async ([what, why]) => {
-  const { dure, start, logged, credit } = await failing()
+] as const)('with %s, a restart is refused unless repeat names the step', async ([what, why]) => {
+  const { dure, start, credit } = await failing()
   const keepMs = what === 'a removed child' ? 1_000 : 60 * MINUTE
   const child = dure.saga('child', (steps, left: number) => left > 0 && steps.continueAsNew(left - 1), {
     keepMs,
@@ -116,9 +121,9 @@ test.for([
   })
   const message = `may repeat uncompensated effects of pay (${why})`
   await expect(saga.retryMany({ state: 'undone' })).rejects.toThrow(message)
-  expect([await stateOf(run), logged('restart-repeats')]).toEqual(['undone', []])
-  expect(await run.restart()).toBe(true)
-  expect(JSON.stringify(logged('restart-repeats'))).toContain(message)
+  await expect(run.restart()).rejects.toThrow(message)
+  expect(await stateOf(run)).toBe('undone')
+  expect(await run.restart({ repeat: ['pay'] })).toBe(true)
 })
 
 /** Starts a run whose fan-out confirms its jobs. Those with the data in `refused` fail in their first run. */
@@ -147,17 +152,14 @@ test.for([[[]], [[3]]])('a bulk restart runs each confirmed job once, if %j fail
 })
 
 test.for([
-  { repeat: undefined, runs: 6, warnings: 1 },
-  { repeat: [], runs: 3, warnings: 0 },
-  { repeat: ['pay'], runs: 6, warnings: 0 },
-])(
-  'after a restart with repeat $repeat, confirmed jobs have run $runs times',
-  async ({ repeat, runs, warnings }) => {
-    const { restart, paid, logged } = await confirmedFanOut()
-    expect(await restart({ repeat })).toEqual([10, 20, 30])
-    expect([paid.length, logged('restart-repeats').length]).toEqual([runs, warnings])
-  },
-)
+  { repeat: undefined, runs: 3 },
+  { repeat: [], runs: 3 },
+  { repeat: ['pay'], runs: 6 },
+])('after a restart with repeat $repeat, confirmed jobs have run $runs times', async ({ repeat, runs }) => {
+  const { restart, paid } = await confirmedFanOut()
+  expect(await restart({ repeat })).toEqual([10, 20, 30])
+  expect(paid.length).toBe(runs)
+})
 
 test.for([
   { repeat: undefined, points: 200, keys: 2, doubts: ['credit', 'charge', 'call/credit', 'call/charge'] },

@@ -243,7 +243,7 @@ class SagaEditsApplication implements Application<Operation> {
     this.#world.log(
       `${run.id} is retried from ${from ?? 'where it is'}${acceptChanges ? ', accepting changes' : ''}`,
     )
-    await run.handle.retry({ from, acceptChanges }).catch((error) => {
+    await run.handle.retry({ from, keepMessages: false, acceptChanges }).catch((error) => {
       if (error.code !== 'invalid' || state.cleanupSteps === undefined || from !== undefined) throw error
     })
   }

@@ -48,7 +48,7 @@ class SagasApplication implements Application<Operation> {
 
   constructor(world: World, setup: Setup) {
     this.#world = world
-    this.#history = { world, setup, runs: [], programs: [], actions: [], effects: new Map() }
+    this.#history = { world, setup, runs: [], programs: [], actions: [], effects: new Map(), retries: 0 }
   }
 
   /**
@@ -78,10 +78,12 @@ class SagasApplication implements Application<Operation> {
       case 'retry':
         return this.#retry(run, operation.options.from)
       case 'retry many':
-        return this.#sagaOf(this.#world.observer, run.start.saga).retryMany({
-          ...operation.options,
-          state: 'stuck',
-        })
+        return this.#counted(
+          this.#sagaOf(this.#world.observer, run.start.saga).retryMany({
+            ...operation.options,
+            state: 'stuck',
+          }),
+        )
       case 'restart':
         return this.#restart(run)
       case 'send':
@@ -103,7 +105,7 @@ class SagasApplication implements Application<Operation> {
     if (open.some((run) => needsOperator(run, this.#world))) {
       for (const name of NAMES) {
         const saga = this.#sagaOf(this.#world.observer, name)
-        for await (const { id } of saga.list({ state: 'stuck' })) await saga.get(id).retry()
+        for await (const { id } of saga.list({ state: 'stuck' })) await this.#counted(saga.get(id).retry())
       }
     }
     return open.map(({ name }) => name)
@@ -170,9 +172,15 @@ class SagasApplication implements Application<Operation> {
     const hasStep = (await run.handle.state())?.steps.some(({ name }) => name === step)
     const from = hasStep && (await this.#isHeld(run)) ? step : undefined
     const line = this.#world.log(`${run.name} is retried from ${from ?? 'its failure'}`)
-    if (!(await run.handle.retry({ from })) || from === undefined) return
+    if (!(await this.#counted(run.handle.retry({ from, keepMessages: false }))) || from === undefined) return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
+  }
+
+  async #counted(retry: Promise<boolean | number>): Promise<boolean> {
+    const hasResumed = Boolean(await retry)
+    if (hasResumed) this.#history.retries++
+    return hasResumed
   }
 
   async #restart(run: Run): Promise<void> {
@@ -180,7 +188,12 @@ class SagasApplication implements Application<Operation> {
     if (run.reply.code !== 'undone') return
     // The faulty release fails only replays, and a restarted run has nothing to replay.
     for (const program of this.#history.programs) if (program.run === run) program.hasCompletedStep = false
-    if (!(await run.handle.restart())) return
+    const isRestarted = await run.handle.restart().catch((error) => {
+      if (!error.message.includes('may repeat uncompensated effects')) throw error
+      this.#world.log(`the restart of ${run.name} is refused`)
+      return run.handle.restart({ repeat: 'all' })
+    })
+    if (!isRestarted) return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
     run.isCancelled = false
@@ -202,7 +215,7 @@ class SagasApplication implements Application<Operation> {
     // The waits of the final phase double, so a late repair would not end in time.
     if (++run.repairs > REPAIRS_MAX || Date.now() > this.#finishingSinceMs! + DAY_MS) await this.#cancel(run)
     else if (isHeld) await this.#retry(run, run.repairs === 2 ? '0' : undefined)
-    else await child.retryMany({ state: 'stuck' })
+    else await this.#counted(child.retryMany({ state: 'stuck' }))
   }
 
   async #isHeld({ handle, isCancelled }: Run): Promise<boolean> {

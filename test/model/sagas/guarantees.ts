@@ -8,7 +8,7 @@ import {
   policyOf,
   repeatedLastAttempts,
 } from '../harness/attempt-rules.ts'
-import { DAY_MS, deadLetter, skip } from '../harness/draw.ts'
+import { DAY_MS, deadLetter, skip, snooze } from '../harness/draw.ts'
 import { hasSucceeded, runningAt, untilConfirmed } from '../harness/handler.ts'
 import { failAtOnce, holds, undoesDeclined } from './generator.ts'
 import { type Action, type History, mayThrow, type Run } from './history.ts'
@@ -121,6 +121,20 @@ export const guarantees = defineGuarantees<History>('sagas', {
         yield* earlyRetries(world, { ...action, attempts }, policy)
       }
     }
+  },
+
+  *'a step starts at most as often as its attempts allow, even across crashes and shutdowns'({
+    runs,
+    retries,
+  }) {
+    for (const { actions, repetitions } of runs)
+      for (const { name, instruction, attempts } of actions) {
+        if (instruction.kind !== 'step' || instruction.options.onError === snooze) continue
+        // Only an operator gives a step new attempts.
+        const limit = (instruction.options.attempts ?? Infinity) * (1 + retries + repetitions.length)
+        if (attempts.length >= limit) yield APPLIED
+        if (attempts.length > limit) yield `${name} started ${attempts.length} times`
+      }
   },
 
   *'a duplicate start runs nothing'({ runs }) {

@@ -58,6 +58,8 @@ export interface History {
   readonly actions: Action[]
   /** The effects in an external service, and at the end also those in the store. */
   readonly effects: Map<string, number>
+  /** How many calls of an operator have resumed a run, which may have been a child. */
+  retries: number
 }
 
 /** Whether the function of a run or of its child may throw, although no step has failed. */

@@ -30,7 +30,7 @@ test('a commit writes everything or nothing, and only once with an idempotency k
   }
   for (const [change, status, message] of [
     [{ comparisons: [{ keyspace: 'accounts', key: 'a', version: null }] }, 412, 'expects no entry'],
-    [{ signals: [{ saga: 'trip', id: 'other', name: 'payment' }] }, 400, 'is not running'],
+    [{ signals: [{ saga: 'trip', id: 'other', name: 'payment' }] }, 404, 'does not exist'],
     [{ signals: [request.signals[0], request.signals[0]] }, 400, 'two messages'],
     [{ deletes: [{ key: 'receipt' }] }, 400, 'twice'],
     [{ puts: [{ key: 'receipt' }] }, 400, 'either value or value_base64'],

@@ -150,7 +150,7 @@ export const commitRoutes: readonly Route[] = [
     body: commitRequest,
     acceptsIdempotencyKey: true,
     response: commitResult,
-    problems: [409, 412],
+    problems: [404, 409, 412],
     async handle({ dure, overview, user, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
       const topics = new Set(body.events.map(({ topic }) => topic))

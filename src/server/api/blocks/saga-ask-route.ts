@@ -45,6 +45,7 @@ export const sagaAskRoute: Route = route({
     'For 24 hours, a request with the same key sends nothing, and waits for the reply to the first. Only its `wait_ms` may differ.',
   ),
   response: answer,
+  problems: [404, 409],
   async handle({ dure, user, params: { saga, id }, body: { wait_ms, ...message }, call, idempotencyKey }) {
     // The saga neither compares messages nor separates users. So the request's key is recorded with a new key for the
     // message, and no caller gets the reply to a different question.

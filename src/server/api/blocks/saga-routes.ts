@@ -361,6 +361,7 @@ export const sagaRoutes: readonly Route[] = [
     body: signal,
     acceptsIdempotencyKey: true,
     response: z.object({ sent: z.literal(true) }),
+    problems: [404, 409],
     async handle({ dure, user, params, body, call, idempotencyKey }) {
       const scope = ['signal', user, params.saga, params.id]
       // Deduplicate the request at the transaction level. The saga also deduplicates signals, but only until it ends,

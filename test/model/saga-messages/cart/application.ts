@@ -5,7 +5,7 @@ import { Guarantee, Violation, verify } from '../../../support/guarantee.ts'
 import { pick } from '../../harness/draw.ts'
 import type { Deployment, Exit, Process } from '../deployment.ts'
 import { MINUTE_MS, SECOND_MS, type Workload } from '../workload.ts'
-import { afterRetry, beforeDeploy, openMessages, whenSettled } from './checkpoints.ts'
+import { afterRetry, beforeDeploy, beforeRetry, openMessages, whenSettled } from './checkpoints.ts'
 import { generate, type Name, type Operation, type Program, type Release, type Send } from './generator.ts'
 import { guarantees, invariants } from './guarantees.ts'
 import {
@@ -243,7 +243,15 @@ class CartApplication {
     const deleted = repeated.slice(kind === 'apply' ? 1 : 0)
     // The result of a skip was never in the inbox, so a retry drops and reports it even with keepMessages.
     const kept = keepMessages ? deleted.filter(({ message }) => message.via !== 'skip') : []
-    const dropped = deleted.filter((turn) => !kept.includes(turn))
+    const dropped = keepMessages ? deleted.filter((turn) => !kept.includes(turn)) : []
+    const received = deleted.filter(({ message }) => message.via !== 'skip' && !message.isWaived)
+    const isRefused =
+      received.length > 0 &&
+      (await this.#run.retry({ from: from.name }).then(
+        () => false,
+        ({ message }) => message.includes('keepMessages'),
+      ))
+    verify(beforeRetry, { received, isRefused })
     for (const { message } of repeated) for (const effect of message.effects) effect.isRewound = true
     for (const turn of deleted) turn.message[kept.includes(turn) ? 'keptAtMs' : 'droppedAtMs'] = Date.now()
     this.#rewound = from

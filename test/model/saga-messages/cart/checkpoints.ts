@@ -97,11 +97,22 @@ export const whenSettled = defineGuarantees<Meeting>('saga-messages', {
   },
 })
 
+export const beforeRetry = defineGuarantees<{
+  readonly received: readonly Turn[]
+  readonly isRefused: boolean
+}>('saga-messages', {
+  *'a retry over received messages needs keepMessages'({ received, isRefused }) {
+    if (received.length === 0) return
+    yield APPLIED
+    if (!isRefused) yield `it was accepted over ${received.length} messages`
+  },
+})
+
 export const afterRetry = defineGuarantees<{
   readonly dropped: readonly Turn[]
   readonly entries: readonly Entry[]
 }>('saga-messages', {
-  *'a retry names the messages that it drops'({ dropped, entries }) {
+  *'a retry names the messages that it cannot keep'({ dropped, entries }) {
     if (dropped.length > 0) yield APPLIED
     const names = dropped.map(({ number }) => `changes ${number}`)
     const count = entries.reduce((sum, entry) => sum + Number(entry.count), 0)

@@ -145,6 +145,11 @@ function isTrue(history: History, message: Message, { reply, code }: Message['an
   if (reply !== undefined) return reply.id === id && effects.some(({ receipt }) => receipt === reply.receipt)
   if (code === 'not-acquired') return via === 'impatient keyed ask'
   if (code === 'undone') return life.final!.state === 'undone'
+  if (code === 'ended')
+    return (
+      life.final!.state === 'done' &&
+      (droppedAtMs !== undefined || isWaived || standingEffects(message).length === 0)
+    )
   if (code !== 'invalid') return false
   if (droppedAtMs !== undefined || isWaived) return true
   if (standingEffects(message).length > 0) return false

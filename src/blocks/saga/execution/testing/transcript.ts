@@ -33,7 +33,7 @@ const hasChild = (script: readonly Statement[]): boolean =>
  * - `crash`: kills the worker's process, and starts a worker in a new one.
  * - `advance 5m`; `send paid [after=5m] [to=approval]`, where `to` names the step of a child.
  * - `break pay`, `break undo pay`: that handler fails from now on; `refuse pay`: with a business error; `fix pay`.
- * - `cancel`; `retry [from=quote] [keep-messages]`; `accept-changes`; `state`
+ * - `cancel`; `retry [from=quote] [keep-messages | drop-messages]`; `accept-changes`; `state`
  * - `replay`: prints what the function sees in `checkReplay`, and the step of its problem.
  * - `journal`: prints the stored records, each with its `order`.
  */
@@ -96,7 +96,9 @@ export class Transcript implements AsyncDisposable {
       case 'retry':
         return saga.get(ID).retry({
           from: options.get('from')?.[0],
-          keepMessages: words.includes('keep-messages') || undefined,
+          keepMessages: words.includes('drop-messages')
+            ? false
+            : words.includes('keep-messages') || undefined,
         })
       case 'state':
         return this.#lines.push((await saga.get(ID).state())!.state)

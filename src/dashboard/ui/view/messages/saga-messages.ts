@@ -178,7 +178,7 @@ export const sagaMessages = sectionMessages(
       detail: 'The step completes with this result, and the run continues.',
       retried:
         'The step is no longer retried, and completes with this result. Skip it only if its work was done in another way, or is not needed.',
-      compensation: 'The step counts as compensated, although its compensation has not succeeded.',
+      compensation: 'The run continues without the compensation of this step, so its effect may remain.',
       result: 'Result (JSON, optional)',
       done: (step: string) => `Skipped ${step}.`,
     },
@@ -354,7 +354,7 @@ export const sagaMessages = sectionMessages(
       detail: '이 결과로 단계를 완료하고 실행을 계속합니다.',
       retried:
         '더 이상 재시도하지 않고 이 결과로 단계를 완료합니다. 다른 방법으로 처리했거나 필요 없는 경우에만 건너뛰세요.',
-      compensation: '보상이 성공하지 않았지만 보상된 것으로 처리합니다.',
+      compensation: '이 단계를 보상하지 않고 계속하므로 그 효과가 남을 수 있습니다.',
       result: '결과(JSON, 선택)',
       done: (step) => `${step} 단계를 건너뛰었습니다.`,
     },
