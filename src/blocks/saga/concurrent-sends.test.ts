@@ -82,7 +82,7 @@ test('each combined send has the result that it would have in turn', () =>
       ].map(codeOf),
     )
     const sent = undefined
-    expect(results).toEqual([sent, sent, sent, 'overloaded', sent, 'invalid', 'invalid', 'invalid', sent])
+    expect(results).toEqual([sent, sent, sent, 'overloaded', sent, 'invalid', 'not-found', 'not-found', sent])
     expect((await inbox()).messages.map(({ name }) => name)).toEqual(['first', 'large', 'same key', 'last'])
   }))
 

@@ -93,7 +93,7 @@ test.each(['step', 'undo'])(
         dure.saga(
           'deploy',
           async (steps) => {
-            if (where === 'step') return steps.step('work', handler, { attempts: 1 })
+            if (where === 'step') return steps.step('work', handler)
             await steps.step('work', () => 1, { undo: handler })
             throw new Error('failed')
           },

@@ -102,7 +102,7 @@ test('the jobs that a step and its undo add to two queues have different ids', (
     expect(ids.size).toBe(2)
   }))
 
-test('a step that crashes its process does not use up the only attempt of its neighbours', () =>
+test('a step that crashes its process does not use up the last attempt of its neighbours', () =>
   inVirtualTime(async ({ start, sleep, runtime }) => {
     const startWorker = async (): Promise<void> => {
       const { store, kill } = start()
@@ -113,7 +113,7 @@ test('a step that crashes its process does not use up the only attempt of its ne
         await startWorker()
       }
       await new Dure(store, { ...runtime })
-        .saga('order', (steps) => steps.step('work', () => work(steps.id), { attempts: 1 }), undoAlways)
+        .saga('order', (steps) => steps.step('work', () => work(steps.id), { attempts: 2 }), undoAlways)
         .work()
     }
     const saga = start().dure.saga('order', () => {}, undoAlways)

@@ -69,7 +69,7 @@ test('no compensation runs before a child that lost a race has stopped', () =>
   }))
 
 test.for([1, 3])(
-  'a step that keeps losing its claim runs once more than its %d attempts, and fails',
+  'a step that keeps losing its claim starts %d times, as its attempts allow, and fails',
   (attempts) =>
     inVirtualTime(async ({ start, sleep }) => {
       let runs = 0
@@ -86,6 +86,6 @@ test.for([1, 3])(
         await sleep(30_000)
       }
       await expect(run.result({ waitMs: 0 })).rejects.toThrow('lost the claim')
-      expect(runs).toBe(attempts + 1)
+      expect(runs).toBe(attempts)
     }),
 )

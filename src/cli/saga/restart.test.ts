@@ -114,24 +114,21 @@ test.for([
   expect(await repeated()).toEqual([])
 })
 
-test.for([
-  [false, ['pay']],
-  [true, []],
-] as const)(
-  'only a restart without a choice adds confirmed jobs again (--ask: %j)',
-  async ([isAsked, expected]) => {
-    const { saga, repeated } = await setUp({ names: [], pay: 'jobs' })
-    const { stderr } = await saga(isAsked ? [...RESTART, '--ask'] : RESTART, { stdin: 'none\n' })
-    expect(stderr).toMatch(isAsked ? /1 {2}pay\n/ : /^warning .* pay \(its jobs were confirmed\)/)
-    expect(await repeated()).toEqual(expected)
-  },
-)
+test('a restart without a choice is refused if a later step may have reversed confirmed jobs', async () => {
+  const { saga, repeated } = await setUp({ names: [], pay: 'jobs' })
+  expect(await saga(RESTART)).toMatchObject({
+    code: 64,
+    stderr: expect.stringMatching(/pay \(its jobs were confirmed\).*--repeat-none/s),
+  })
+  expect((await saga([...RESTART, '--ask'], { stdin: 'none\n' })).stderr).toMatch(/1 {2}pay\n/)
+  expect(await repeated()).toEqual([])
+})
 
 test('a step that cannot be kept is marked, and the refusal of its run names the flag', async () => {
   const { saga, repeated } = await setUp({ names: [], pay: 'child' })
   const { code, stderr } = await saga([...RETRY_ALL, '--ask'], { stdin: 'none\n' })
   expect(code).toBe(64)
-  expect(stderr).toMatch(/1 {2}pay {2}cannot be kept: its child was removed\n.*name each with --repeat STEP/s)
+  expect(stderr).toMatch(/1 {2}pay {2}cannot be kept: its child was removed\n.*run again with --repeat STEP/s)
   expect(JSON.parse((await saga([...RETRY_ALL, '--json'])).stderr).error.code).toBe('invalid')
   expect(await saga([...RETRY_ALL, '--ask'], { stdin: '1\n' })).toMatchObject({ code: 0 })
   expect(await repeated()).toEqual([])

@@ -16,7 +16,9 @@ async function stuckBatch({ start, retry }: Processes, count: number) {
       async (steps) => {
         await steps.step('quote', () => {})
         const numbers = await Promise.all(range(count).map((at) => steps.call(`item ${at}`, item, undefined)))
-        await steps.step('order', () => void expect(isDown).toBe(false), { attempts: 1 })
+        await steps.step('order', () => void expect(isDown).toBe(false), {
+          onError: () => (isDown ? 'fail' : 'retry'),
+        })
         return numbers
       },
       { undoOn: [] },

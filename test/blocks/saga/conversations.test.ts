@@ -77,7 +77,7 @@ test('a question that is repeated with its key is handled once, and gets the sam
 })
 
 test.for([
-  ['checkout', 'invalid'],
+  ['checkout', 'ended'],
   ['cancel', 'undone'],
   ['stop', 'stopped'],
 ] as const)('a question without a reply is rejected after a %s', async ([how, code]) => {

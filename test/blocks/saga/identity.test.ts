@@ -161,7 +161,7 @@ test('the handle of a removed run does not reach its successor, and does not wai
   const next = await saga.start(null, { id: 'a' })
   for (const stale of handles) {
     await expect(stale.result()).rejects.toThrow('was removed')
-    await expect(stale.send('go', 1)).rejects.toMatchObject({ code: 'invalid' })
+    await expect(stale.send('go', 1)).rejects.toMatchObject({ code: 'not-found' })
     expect([await stale.state(), await stale.cancel(), await stale.skip('go')]).toEqual([
       undefined,
       false,

@@ -123,7 +123,7 @@ test('a send that repeats its idempotency key succeeds after the run has ended, 
   await run.send('paid', 1, { idempotencyKey: 'k' })
   await app.dure.transact((tx) => run.send('paid', 1, { idempotencyKey: 'k', tx }))
   await app.dure.advance(MINUTE)
-  await expect(run.send('paid', 1, { idempotencyKey: 'other' })).rejects.toMatchObject({ code: 'invalid' })
+  await expect(run.send('paid', 1, { idempotencyKey: 'other' })).rejects.toMatchObject({ code: 'ended' })
   expect([await run.result(), app.count('message-dropped')]).toEqual([1, 0])
 })
 

@@ -199,7 +199,9 @@ test('confirmed effects happen once, wherever a repair crashes', () =>
       const body = async (steps: Steps) => {
         const results = await steps.jobs('jobs', queue, ['a', 'b'])
         results.push(await steps.step('c', add('c', 1), { undo: add('c', -1) }))
-        await steps.step('last', () => code.fixes === 2 || bug(), once)
+        await steps.step('last', () => code.fixes === 2 || bug(), {
+          onError: () => (code.fixes === 2 ? 'retry' : 'fail'),
+        })
         return results
       }
       await dure.saga('s', body, { onError: () => 'stuck' }).work()

@@ -17,7 +17,7 @@ test('a wait that fails beside a step that a shutdown interrupted is not taken f
     const order = (steps: Steps) =>
       Promise.all([
         steps.receive('answer').then(() => Promise.reject(new Declined())),
-        steps.step('pack', pack, { attempts: 1 }),
+        steps.step('pack', pack),
       ])
     const first = start().dure
     await first.saga('order', order, { undoOn: [Declined] }).work()

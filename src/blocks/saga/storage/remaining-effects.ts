@@ -24,6 +24,8 @@ const ENTRY_BYTES = 100
 /** The names serve only to ask the operator, so a run with many steps keeps the first. */
 const KEPT_NAMES_MAX = 100
 
+export const CONFIRMED_JOBS = 'its jobs were confirmed'
+
 export interface Run {
   readonly saga: string
   readonly id: string
@@ -174,7 +176,7 @@ export class RemainingEffects {
     const fanOut = fanOutId(run, record.jobs!)
     if (!(await this.#context.store.get(confirmedKey(fanOut), this.#call)).exists) return ids
     const ends = this.#keepsConfirmedJobs ? await this.#successesOf(fanOut, record) : []
-    if (ends.length === 0) this.unprotected.set(step, 'its jobs were confirmed')
+    if (ends.length === 0) this.unprotected.set(step, CONFIRMED_JOBS)
     return ends.length > 0 && this.#fits(ends, step) ? { ...ids, ends } : ids
   }
 

@@ -4,7 +4,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { deleteRows } from './delete-rows.ts'
 import { deliverIncoming } from './incoming.ts'
-import { RemainingEffects, type Repeat, readSteps } from './remaining-effects.ts'
+import { CONFIRMED_JOBS, RemainingEffects, type Repeat, readSteps } from './remaining-effects.ts'
 import { repliesRange } from './replies.ts'
 import { isStopped, type RunRecord, rowKey, type StepRecord } from './saga-rows.ts'
 import { beingRemoved, type RunCall, updateSaga } from './update-saga.ts'
@@ -99,10 +99,11 @@ export async function restartSaga(
       const effects = new RemainingEffects(context, { ...call, repeat, keepsConfirmedJobs })
       const keptKeys = await effects.keep({ saga, id, run }, steps)
       const unprotected = [...effects.unprotected].map(([step, why]) => `${step} (${why})`)
+      const isUndecided = !keepsConfirmedJobs && [...effects.unprotected.values()].includes(CONFIRMED_JOBS)
       if (unprotected.length > 0)
         refuseArgument(
           `the saga ${saga}/${id} was not restarted, because that may repeat uncompensated effects of ${listed(unprotected)}`,
-          `check these steps, and name those that may run again in \`repeat\`${keepsConfirmedJobs ? '' : '. An empty `repeat` keeps confirmed jobs'}`,
+          `check these steps, and name those that may run again in \`repeat\`${isUndecided ? '. An empty `repeat` keeps confirmed jobs' : ''}`,
         )
       // A question that is repeated after the restart is new. If the run has changed, the update conflicts too.
       await deleteRows(context.store, repliesRange(saga, id), [runRow])

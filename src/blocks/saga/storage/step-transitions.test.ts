@@ -88,7 +88,7 @@ test('a stored deadline stays, unless the step has become another kind of wait',
 
 test('a skipped step loses its rank, and its deadline moves to its end', () => {
   const skipped = asSkipped(stored({ untilMs: 99, rank: 21, isConfirmed: true }), { end: {}, endedAt: 40.5 })
-  expect(skipped).toEqual(stored({ end: {}, endedAt: 40.5, untilMs: 40 }))
+  expect(skipped).toEqual(stored({ end: {}, endedAt: 40.5, untilMs: 40, skipped: 'step' }))
 })
 
 test('a transition keeps the fields that it does not name', () => {

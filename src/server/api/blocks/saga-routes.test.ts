@@ -33,7 +33,10 @@ test('a saga is started, signalled, skipped, awaited and cancelled without its f
     result: [7, '3A'],
     steps: [{ name: 'payment', began_at_ms: expect.any(Number) }, { name: 'seat' }],
   })
-  expect((await call(`POST ${RUNS}/a/signal`, { name: 'payment' })).status).toBe(400)
+  expect(await call(`POST ${RUNS}/a/signal`, { name: 'payment' })).toMatchObject({
+    status: 409,
+    body: { code: 'ended' },
+  })
   expect((await call(`POST ${RUNS}/b/cancel`, { reason: 'rain' })).body).toEqual({ changed: true })
   expect((await call(`GET ${RUNS}/b?wait_ms=60000`)).body).toMatchObject({ state: 'undone', error: 'rain' })
   expect((await call(`GET ${RUNS}/c`)).status).toBe(404)
@@ -53,7 +56,7 @@ test('a repeated signal succeeds after the run has ended', async () => {
   await send('p')
   expect(await run.result()).toBe(4)
   expect((await send('p')).body).toEqual({ sent: true })
-  expect((await send('q')).status).toBe(400)
+  expect((await send('q')).status).toBe(409)
 })
 
 test('an ended run lists the signals that it never received', async () => {
@@ -235,7 +238,10 @@ test('a question gets its reply, and the run then shows its progress', async () 
     expect.not.objectContaining({ progress: expect.anything() }),
   ])
   expect((await ask({ name: 'add', wait_ms: 60_001 })).status).toBe(400)
-  expect((await call(`POST ${RUNS}/b/ask`, { name: 'add' })).status).toBe(400)
+  expect(await call(`POST ${RUNS}/b/ask`, { name: 'add' })).toMatchObject({
+    status: 404,
+    body: { code: 'not-found' },
+  })
 })
 
 test('a pending question is sent once, and its key gets the reply even after the run has ended', async () => {
@@ -248,7 +254,7 @@ test('a pending question is sent once, and its key gets the reply even after the
   await dure.advance(180_000)
   expect(await run.state()).toMatchObject({ state: 'done', progress: { runningTotal: 5 } })
   expect((await ask(question, 'k')).body).toEqual({ status: 'replied', reply: { runningTotal: 5 } })
-  expect((await ask(question, 'new')).status).toBe(400)
+  expect((await ask(question, 'new')).status).toBe(409)
 })
 
 test.for([
