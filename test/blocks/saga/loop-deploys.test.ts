@@ -78,6 +78,15 @@ test('old code can compensate a run that has handled a new message', async () =>
   expect(undone).toEqual(['tea', 'tv'])
 })
 
+test('old code can compensate a run whose last step belongs to a new message', async () => {
+  const { send, deploy, run, settle, state } = await startLoop(editor(['add', 'remove']))
+  await send('add', 'remove')
+  await deploy(editor(['add']))
+  await run.cancel()
+  await settle()
+  expect((await state()).state).toBe('undone')
+})
+
 test('a message that old code has left is offered again', async () => {
   const { send, deploy, state } = await startLoop(before)
   await send('remove tv')

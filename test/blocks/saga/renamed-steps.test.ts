@@ -22,7 +22,9 @@ test.for(Object.keys(shapes))('a step that is renamed %s does not charge again',
   const order =
     (nameOf: (steps: Steps) => Promise<string> | string): Body =>
     (steps) => {
-      const pay = async () => steps.step(await nameOf(steps), ({ key }) => void charges.push(key))
+      const charge = (name: string) => steps.step(name, ({ key }) => void charges.push(key))
+      const name = nameOf(steps)
+      const pay = () => (typeof name === 'string' ? charge(name) : name.then(charge))
       return shapes[shape]!(steps, pay, app)
     }
   const run = await (await deploy(order(() => 'pay'))).start(0, { id: 'a' })
@@ -38,21 +40,6 @@ test.for(Object.keys(shapes))('a step that is renamed %s does not charge again',
   await deploy(order(async (steps) => ((await steps.patched('rename')) ? 'charge card' : 'pay')))
   await dure.advance(3 * MINUTE)
   expect([await stateOf(run), charges]).toEqual(['done', ['order/a/pay']])
-})
-
-test('a step that is renamed before the first wait of one branch does not charge again', async () => {
-  const { dure, deploy } = await releases()
-  const charges: string[] = []
-  const order =
-    (name: string): Body =>
-    (steps) =>
-      Promise.all([steps.step(name, ({ key }) => void charges.push(key)), steps.receive('delivered')])
-  const run = await (await deploy(order('pay'))).start(0, { id: 'a' })
-  await dure.advance(MINUTE)
-  await deploy(order('charge card'))
-  await run.send('delivered')
-  await dure.advance(10 * MINUTE)
-  expect([await stateOf(run), charges]).toEqual(['stuck', ['order/a/pay']])
 })
 
 test('a step that a shutdown interrupts in its first attempt does not run under another name', async () => {

@@ -45,7 +45,7 @@ const edit = record({
     variant(2, 'remove', {}),
     variant(2, 'rename', {}),
   ),
-  /** The statement that is removed or renamed, or before which the others are inserted. From 6 on, only its first branch is renamed. */
+  /** The statement that is removed or renamed, or before which the others are inserted. See also `branchingAt`. */
   at: reference,
   isPatched: fc.constantFrom(false, false, true),
 })
@@ -65,6 +65,12 @@ export const operation = fc.oneof(
   variant(1, 'cancel', { run: reference }),
   variant(1, 'stop', { run: reference }),
 )
+
+/** Half of the renames apply to one branch of the first statement that has any, so that the other reaches the stop point. */
+export function branchingAt({ program }: Setup, edit: Edit | undefined): number | undefined {
+  const at = program.findIndex((each) => 'branches' in each)
+  return edit?.change.kind === 'rename' && edit.at % 2 === 1 && at !== -1 ? at : undefined
+}
 
 export type Statement = Drawn<typeof statement>
 export type Edit = Drawn<typeof edit>

@@ -2,7 +2,7 @@ import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import type { Saga } from '../../../src/blocks/saga/saga.ts'
 import type { Step, Steps } from '../../../src/blocks/saga/steps.ts'
 import type { Process } from '../harness/world.ts'
-import type { Edit, Statement } from './generator.ts'
+import { branchingAt, type Edit, type Statement } from './generator.ts'
 import { branchOf, type Charge, type History, nameOf, type Run } from './history.ts'
 import { Declined, Service } from './service.ts'
 
@@ -89,7 +89,7 @@ export class SagaCode {
           continue
       }
       const isRenamed = change?.kind === 'rename'
-      const renamesBranch = isRenamed && 'branches' in statement && this.#edit!.at >= 6
+      const renamesBranch = isRenamed && branchingAt(setup, this.#edit) === at
       const step = `${nameOf(at, statement)}${isRenamed && !renamesBranch ? ' renamed' : ''}`
       try {
         effects.push(...(await this.#execute(steps, { ...input, step }, statement, { renamesBranch })))
@@ -103,7 +103,9 @@ export class SagaCode {
 
   async #changeAt(steps: Steps, at: number): Promise<Edit['change'] | undefined> {
     const edit = this.#edit
-    if (edit === undefined || edit.at % this.#history.setup.program.length !== at) return undefined
+    const { setup } = this.#history
+    if (edit === undefined || (branchingAt(setup, edit) ?? edit.at % setup.program.length) !== at)
+      return undefined
     return !edit.isPatched || (await steps.patched(`${edit.change.kind} at ${at}`)) ? edit.change : undefined
   }
 

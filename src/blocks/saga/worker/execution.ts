@@ -10,6 +10,7 @@ import { hasLost, lostBranch } from '../execution/call-frame.ts'
 import type { ExecutionOptions } from '../execution/execution-options.ts'
 import { never, type Outcome } from '../execution/in-flight.ts'
 import type { ReplayFailure } from '../execution/replay-failure.ts'
+import { stalledAt, unseenStep } from '../execution/stalled-replay.ts'
 import { StepScheduler } from '../execution/step-scheduler.ts'
 import { abandon } from '../step/abandon.ts'
 import { callChild } from '../step/call-child.ts'
@@ -140,14 +141,12 @@ export class Execution implements Steps {
     return this.#scheduler.held.first?.name
   }
 
-  /** See `StepScheduler.stalledAt`. */
   get stalledAt(): string | undefined {
-    return this.#scheduler.stalledAt
+    return stalledAt(this.#scheduler)
   }
 
-  /** See `StepScheduler.unseenStep`. */
   get unseenStep(): string | undefined {
-    return this.#scheduler.unseenStep
+    return unseenStep(this.#scheduler)
   }
 
   refuseOpenQuestions(): Promise<void> {
