@@ -1,4 +1,6 @@
 import { expect, test } from 'vitest'
+import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
@@ -87,3 +89,23 @@ test.each<[Work, string]>([
     expect(effects).toEqual(work === 'jobs of a child' ? ['mail', 'mail'] : ['reminder'])
   }),
 )
+
+test('the workers of an ended run stop its descendants if the caller has no role for them', () =>
+  inVirtualTime(async (processes) => {
+    const { saga, effects } = await account(processes, 'grandchild', rests['has completed'])
+    await (await saga.start(true, { id: 'a' })).result()
+    const { dure, store } = processes.start()
+    const range = store.range.bind(store)
+    store.range = (keys, options) => {
+      if (text(keys.from).includes('invoice')) throw new DureError('forbidden', 'no role')
+      return range(keys, options)
+    }
+    expect(
+      await dure
+        .saga('account', () => {})
+        .get('a')
+        .stop(),
+    ).toBe(false)
+    await processes.sleep(11 * HOUR_MS)
+    expect(effects).toEqual([])
+  }))
