@@ -5,27 +5,27 @@ import { inVirtualTime, type Processes } from '../core/testing/in-virtual-time.t
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { Steps } from './steps.ts'
 
-const HOUR_MS = 3_600_000
+const MINUTE_MS = 60_000
 const detached = { ifAbandoned: 'continue' } as const
 
 type Work = 'child' | 'jobs' | 'grandchild' | 'jobs of a child'
 
-/** An account starts work that outlives its first generation, and has an effect after ten hours. */
+/** An account starts work that outlives its first generation, and has an effect after ten minutes. */
 async function account({ start }: Processes, work: Work, rest: (steps: Steps) => Promise<unknown>) {
   const { dure } = start({ logger: recordingLogger() })
   const effects: string[] = []
   const mails = dure.queue<number>('mails')
   const dunning = dure.saga('dunning', async (steps) => {
-    await steps.sleep('wait', 10 * HOUR_MS)
+    await steps.sleep('wait', 10 * MINUTE_MS)
     await steps.step('remind', () => void effects.push('reminder'))
   })
   const leave = (steps: Steps, work: () => Promise<unknown>) =>
     steps.race('in time', { work, late: () => steps.sleep('deadline', 1_000) })
   const child = (steps: Steps) => leave(steps, () => steps.call('d'.repeat(380), dunning, null, detached))
   const jobs = (steps: Steps) =>
-    leave(steps, () => steps.jobs('mail', mails, [1, 2], { ...detached, delayMs: 10 * HOUR_MS }))
+    leave(steps, () => steps.jobs('mail', mails, [1, 2], { ...detached, delayMs: 10 * MINUTE_MS }))
   const invoice = dure.saga('invoice', (steps) => (work === 'grandchild' ? child : jobs)(steps), {
-    keepMs: HOUR_MS,
+    keepMs: MINUTE_MS,
   })
   const saga = dure.saga('account', async (steps, isNew: boolean) => {
     if (!isNew) return steps.receive('never')
@@ -62,13 +62,13 @@ test.each(
   inVirtualTime(async (processes) => {
     const { dure, saga, effects } = await account(processes, work, rest)
     const run = await saga.start(true, { id: 'a' })
-    await processes.sleep(60_000)
+    await processes.sleep(10_000)
     if (isInTx) await dure.transact((tx) => run.stop('closed', { tx }))
     else expect(await run.stop('closed')).toBe(true)
     await processes.sleep(1_000)
     expect(await run.stop()).toBe(false)
     expect((await run.state())?.state).toBe(rest === rests['has completed'] ? 'done' : 'stopped')
-    await processes.sleep(11 * HOUR_MS)
+    await processes.sleep(11 * MINUTE_MS)
     expect(effects).toEqual([])
   }),
 )
@@ -82,10 +82,10 @@ test.each<[Work, string]>([
     const { saga, invoice, effects } = await account(processes, work, rests['has continued as new'])
     const run = await saga.start(true, { id })
     await saga.start(true, { id: `${id}/other` })
-    await processes.sleep(5 * HOUR_MS)
+    await processes.sleep(5 * MINUTE_MS)
     expect(await invoice.get(`${id}/bill`).state()).toBeUndefined()
     await run.stop()
-    await processes.sleep(6 * HOUR_MS)
+    await processes.sleep(6 * MINUTE_MS)
     expect(effects).toEqual(work === 'jobs of a child' ? ['mail', 'mail'] : ['reminder'])
   }),
 )
@@ -106,6 +106,6 @@ test('the workers of an ended run stop its descendants if the caller has no role
         .get('a')
         .stop(),
     ).toBe(false)
-    await processes.sleep(11 * HOUR_MS)
+    await processes.sleep(11 * MINUTE_MS)
     expect(effects).toEqual([])
   }))
