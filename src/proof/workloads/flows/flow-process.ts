@@ -124,8 +124,8 @@ export class FlowProcess {
     const isOpen = (state: string): boolean => !['done', 'undone', 'stuck'].includes(state)
     if (isOpen(loopState))
       await loop.send('number', STOP, { idempotencyKey: 'stop', timeoutMs }).catch((error: unknown) => {
-        // Ignore `invalid`, which means that the looping saga ended after its state was read.
-        if (!(error instanceof DureError && error.code === 'invalid')) throw error
+        // The looping saga may have ended after its state was read.
+        if (!(error instanceof DureError && error.code === 'ended')) throw error
       })
     const left = [...states.values()].filter(isOpen).length
     // Count the jobs after reading the saga states. A saga cancels its jobs before it ends, so an ended saga must have
