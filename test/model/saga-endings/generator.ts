@@ -64,7 +64,8 @@ export const operation = fc.oneof(
   variant(5, 'start', { customer, program: program(2) }),
   variant(2, 'add', {
     customer,
-    work,
+    /** The longest handlers outlast the grace period after their abort. */
+    work: record({ durationMs: fc.constantFrom(0, 800, 45_000), ignoresSignal: fc.boolean() }),
     /** How many further jobs its handler adds, one after another. */
     successors: fc.constantFrom(0, 0, 4),
     delayMs: sometimes(fc.constant(200_000), 3),
