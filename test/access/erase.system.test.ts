@@ -11,8 +11,8 @@ test('an erasure needs the roles of all sagas and queues, and changes nothing wi
   const key = 'erased'
   await node.admin.saga('erased', () => {}).start(null, { id: 'a', key })
   await node.admin.queue('erased').add(1, { key })
-  for (const role of ['writer:+saga/*', 'worker:*']) {
-    const { dure } = await node.user([role])
+  for (const roles of ['writer:+saga/* reader:+queue/*', 'reader:+saga/* worker:*']) {
+    const { dure } = await node.user(roles.split(' '))
     await expect(dure.erase({ key })).rejects.toMatchObject({ code: 'forbidden', outcome: 'failed' })
   }
   const { dure, refusals } = await node.user(['writer:+saga/*', 'worker:*'])

@@ -69,6 +69,7 @@ const servedRoles: readonly (readonly [request: RegExp, roles: readonly string[]
   [/ \/v1\/topics\//, TOPIC_CONSUMERS],
   [/^GET \/v1\/sagas\//, SAGA_READERS],
   [/ \/v1\/sagas\//, ['writer:+saga/demo']],
+  [/ \/v1\/erase$/, ['writer:+saga/* worker:*']],
   [/ \/v1\/locks\//, ['locker:demo']],
   [/ \/v1\/limiters\//, ['writer:+limiter/demo']],
   [/^GET \/v1\/blobs\//, BLOB_READERS],

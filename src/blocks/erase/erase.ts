@@ -4,13 +4,16 @@ import type { Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { isInternalSaga } from '../../foundation/internal-sagas.ts'
 import { awaitedTimers, type BlockContext, backoffTimers, sleep } from '../core/block-context.ts'
+import { checkWriteAccess } from '../core/check-write-access.ts'
 import { checkWaitMs } from '../core/rows/await-row.ts'
 import { readConcurrently } from '../core/rows/read-concurrently.ts'
 import { changeKey } from '../queue/handle/change-key.ts'
 import { purgeKey } from '../queue/handle/purge-key.ts'
 import { queueNames } from '../queue/inspect.ts'
+import { rowKey as queueRowKey } from '../queue/job-rows.ts'
 import { checkPurge, type PurgeOptions, purgeNames } from '../queue/purge-jobs.ts'
 import { sagaNames } from '../saga/inspect.ts'
+import { rowKey as sagaRowKey } from '../saga/storage/saga-rows.ts'
 import type { Erasure, Found, Target } from './erasure.ts'
 import { queueTarget } from './queue-target.ts'
 import { sagaTarget } from './saga-target.ts'
@@ -43,7 +46,8 @@ export async function erase(context: BlockContext, options: EraseOptions): Promi
   checkWaitMs(waitMs)
   const erasure: Erasure = { context, key, call, counts: { runs: 0, jobs: 0, schedules: 0 } }
   const targets = new Map<string, Target>()
-  // A missing role is refused here, before anything has changed.
+  // Only the roles for all sagas and queues cover this name. A missing one is refused before anything has changed.
+  await checkWriteAccess(context, [sagaRowKey('~', 'run'), queueRowKey('~', 'dead')])
   const first = await listTargets(erasure)
   try {
     await eraseAll(erasure, targets, { first, waitMs })
