@@ -46,7 +46,8 @@ export class SagaCode {
     // `replayEachStep` is meant to fail a run whose code changes.
     const release = this.#history.setup.work.replayEachStep ? 'original' : this.#process.release
     if (release === 'faulty' && program.hasCompletedStep) throw new TypeError('a bug in the faulty release')
-    if (release === 'changed') await steps.step('added', ignore, { undo: ignore })
+    if (release === 'changed' && (await steps.patched('added')))
+      await steps.step('added', ignore, { undo: ignore })
     const results: string[] = []
     for (const [at, instruction] of program.instructions.entries()) {
       results.push(...(await this.#execute(steps, program, instruction, `${at}`)))
