@@ -229,6 +229,8 @@ const errorCodes: Record<ErrorCode, true> = {
   'job-failed': true,
   'step-failed': true,
   stopped: true,
+  ended: true,
+  'not-found': true,
   undone: true,
   'unknown-event': true,
   'lease-lost': true,
