@@ -202,3 +202,23 @@ test.for([
     expect(await saga.get('7').state()).toMatchObject({ state: 'stuck', awaitsRepair: true })
   },
 )
+
+const declined = { failed: { message: 'sold out', listedAs: 'SoldOut' } }
+
+test.for<[string, object, boolean]>([
+  ['the code that added it', { end: { result: 'checked' }, undo: undefined }, true],
+  ['a rollback', { end: { result: 'checked' }, undo: undefined }, false],
+  ['a rollback, after a business error', { end: declined }, false],
+])('a step that ran in the past of its run replays under %s', async ([, fields, hasStep]) => {
+  const { dure } = await start()
+  const audit = { ...ended(2), ...fields, isAdded: true }
+  await storeRun(dure, 'order/7', {}, { pay: ended(0), pack: ended(1), audit })
+  const saga = dure.saga('order', async (steps) => {
+    const checked = hasStep && (await steps.step('audit', () => fail('it was repeated')))
+    for (const name of ['pay', 'pack']) await steps.step(name, () => fail('it was repeated'), { undo() {} })
+    return [checked, await steps.step('ship', () => 'shipped')]
+  })
+  await saga.work()
+  await dure.advance(MINUTE)
+  expect(await saga.get('7').result({ waitMs: 0 })).toEqual([hasStep && 'checked', 'shipped'])
+})
