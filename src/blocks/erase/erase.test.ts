@@ -86,7 +86,7 @@ test.each<[string, (steps: Steps) => unknown]>([
   const child = dure.saga('a-plan', (steps) => charge(steps).then(() => rest(steps)))
   const parent = dure.saga(
     'b-account',
-    (steps) => charge(steps).then(() => steps.call('plan', child)),
+    (steps) => charge(steps).then(() => steps.call('plan', child, undefined)),
     undoAlways,
   )
   await Promise.all([child.work(), parent.work()])
@@ -140,7 +140,7 @@ test.each(['job', 'step', 'job of a fan-out'])(
     await using dure = await setUp()
     const { promise, resolve } = Promise.withResolvers<void>()
     const queue = dure.queue<string>('mails', { key: (data) => (data === 'fan-out' ? undefined : data) })
-    const saga = dure.saga('trip', (steps) =>
+    const saga = dure.saga<string, unknown>('trip', (steps) =>
       kind === 'step' ? steps.step('x', () => promise) : steps.jobs('x', queue, ['fan-out']),
     )
     await Promise.all([queue.work(() => promise), saga.work()])

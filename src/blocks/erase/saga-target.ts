@@ -1,7 +1,6 @@
 import { readConcurrently } from '../core/rows/read-concurrently.ts'
-import { forgetKey } from '../queue/activity/record-activity.ts'
 import { keyScopeOfSaga } from '../saga/controls.ts'
-import { type Purge, purgeTree, readOne, readParent } from '../saga/purge.ts'
+import { forgetKeys, type Purge, purgeTree, readOne, readParent } from '../saga/purge.ts'
 import { type FoundRun, runsById } from '../saga/storage/find-runs.ts'
 import { notifyParent } from '../saga/storage/notify-parent.ts'
 import { unpackOverflows } from '../saga/storage/repair-index.ts'
@@ -14,19 +13,19 @@ import { type Erasure, REASON, type Target } from './erasure.ts'
 /** Erases a key's runs from one saga, with their descendants and jobs in any other. */
 export function sagaTarget(erasure: Erasure, saga: string): Target {
   const { context, key, call, counts } = erasure
-  const purge: Purge = { context, call, counts, queues: new Set() }
+  const purge: Purge = { context, key, call, counts, keysByQueue: new Map() }
   return {
     kind: 'saga',
     scope: keyScopeOfSaga(context, saga),
     async stop() {
-      const erasing = readConcurrently(runsOfKey(erasure, saga), (found) => eraseRun(purge, found, key))
+      const erasing = readConcurrently(runsOfKey(erasure, saga), (found) => eraseRun(purge, found))
       const reasons = await Array.fromAsync(erasing)
       return { hasFound: reasons.length > 0, waitsFor: reasons.find(Boolean) }
     },
     async finish() {
       // An overflow row may name the deleted runs.
       await unpackOverflows(context.store, saga, call)
-      for (const queue of purge.queues) await forgetKey(context, queue, key, call)
+      await forgetKeys(purge)
       return undefined
     },
   }
@@ -40,11 +39,11 @@ async function* runsOfKey({ context, key, call }: Erasure, saga: string): AsyncG
 }
 
 /** Stops and deletes a run's tree. Returns the reason if it has to stay for now. */
-async function eraseRun(purge: Purge, listed: FoundRun, key: string): Promise<string | undefined> {
+async function eraseRun(purge: Purge, listed: FoundRun): Promise<string | undefined> {
   const { context, call } = purge
   const { saga, id, run } = listed
   // Stopping a child before its parent would fail the parent's step, which may compensate the parent.
-  if (await hasAncestorWithKey(purge, listed, key)) return undefined
+  if (await hasAncestorWithKey(purge, listed)) return undefined
   if (listed.isTombstone) {
     await stopDescendants(context, listed, call)
     return purgeTree(purge, listed)
@@ -60,7 +59,7 @@ async function eraseRun(purge: Purge, listed: FoundRun, key: string): Promise<st
   return purgeTree(purge, found)
 }
 
-async function hasAncestorWithKey(purge: Purge, child: FoundRun, key: string): Promise<boolean> {
+async function hasAncestorWithKey(purge: Purge, child: FoundRun): Promise<boolean> {
   const parent = await readParent(purge, child)
-  return parent !== undefined && (parent.run.group === key || hasAncestorWithKey(purge, parent, key))
+  return parent !== undefined && (parent.run.group === purge.key || hasAncestorWithKey(purge, parent))
 }

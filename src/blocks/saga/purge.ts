@@ -57,10 +57,11 @@ interface RunTree extends FoundRun {
 
 export interface Purge {
   readonly context: BlockContext
+  readonly key: string
   readonly call: CallOptions
   readonly counts: { runs: number; jobs: number }
-  /** The queues whose statistics may name the key. */
-  readonly queues: Set<string>
+  /** The keys of deleted runs, by the queues whose statistics may name them. A fan-out's jobs inherit these keys. */
+  readonly keysByQueue: Map<string, Set<string>>
 }
 
 /** Scans all runs, because tombstones are not in the index. */
@@ -71,8 +72,9 @@ export async function purgeSaga(
 ): Promise<PurgedRuns> {
   const call = checkPurge(context, 'saga.purge', options, purgeNames)
   const { key } = options
-  const queues = new Set(await queuesOf(context.store, saga, call))
-  const purge: Purge = { context, call, queues, counts: { runs: 0, jobs: 0 } }
+  const queues = await queuesOf(context.store, saga, call)
+  const keysByQueue = new Map(queues.map((queue) => [queue, new Set([key])]))
+  const purge: Purge = { context, key, call, keysByQueue, counts: { runs: 0, jobs: 0 } }
   const kept: PurgedRuns['kept'][number][] = []
   await checkWriteAccess(context, [rowKey(saga, 'run')])
   for await (const listed of scanWithTombstones(context.store, saga, '', call)) {
@@ -84,10 +86,14 @@ export async function purgeSaga(
   }
   // An overflow row may name the deleted runs.
   await unpackOverflows(context.store, saga, call)
-  for (const queue of queues) await forgetKey(context, queue, key, call)
+  await forgetKeys(purge)
   // Ending a pause would resume the runs that the caller is about to stop.
   if (kept.length === 0) await purgeKey(keyScopeOfSaga(context, saga), key, call)
   return { ...purge.counts, kept }
+}
+
+export async function forgetKeys({ context, call, keysByQueue }: Purge): Promise<void> {
+  for (const [queue, keys] of keysByQueue) for (const key of keys) await forgetKey(context, queue, key, call)
 }
 
 /** Deletes a run with its descendants and jobs, if all have ended. Otherwise it returns why the run stays. */
@@ -239,7 +245,8 @@ async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefin
   for (const { queue, token } of fanOuts) {
     const { jobs, busy } = await deleteEndedJobs({ context, queue }, { idPrefix: jobIdPrefix(token) }, call)
     counts.jobs += jobs
-    purge.queues.add(queue)
+    const keys = purge.keysByQueue.getOrInsert(queue, new Set())
+    for (const key of [purge.key, run.group ?? purge.key]) keys.add(key)
     if (busy.length > 0) return `the job ${queue}/${busy[0]} has not ended`
     await deleteRows(store, callbackRange(queue, `${callbackPrefix(saga)}${id}\0${token}`), [])
   }

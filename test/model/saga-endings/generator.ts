@@ -13,7 +13,10 @@ const work = record({
   ignoresSignal: fc.boolean(),
 })
 
-export type Work = Drawn<typeof work>
+export interface Work {
+  readonly durationMs: number
+  readonly ignoresSignal: boolean
+}
 
 type Started =
   | { readonly kind: 'jobs'; readonly count: number; readonly work: Work }
