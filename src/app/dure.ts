@@ -54,6 +54,7 @@ import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/ba
 import { internal } from '../foundation/internal.ts'
 import type { Logger } from '../foundation/logger.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
+import { checkedStore, uncheckedStore } from '../ports/key-value/checked-store.ts'
 import type { Cursor } from '../ports/key-value/cursor.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../ports/key-value/lease.ts'
@@ -117,7 +118,7 @@ export class Dure implements AsyncDisposable {
    * an external log that holds the topics instead of the store. The other options are those of `open`.
    */
   constructor(
-    store: KeyValueStore,
+    given: KeyValueStore,
     runtime: BlockRuntime = nodeTime,
     {
       tracing,
@@ -135,7 +136,8 @@ export class Dure implements AsyncDisposable {
       readonly registry?: Dure | undefined
     } = {},
   ) {
-    this.store = store
+    const store = uncheckedStore(given)
+    this.store = checkedStore(store)
     const monitor = new Monitor(logger)
     this.#context = { store, runtime, isTraced: tracing === true, monitor, livenessTimeoutMs, around }
     this.#components = new Components(this.#context, events, registry?.[internal])
@@ -151,7 +153,7 @@ export class Dure implements AsyncDisposable {
     name: string,
     options?: KeyspaceOptions<Value, Indexes, SchemaInput>,
   ): Keyspace<Value, Indexes, KnownInput<SchemaInput>> {
-    return new Keyspace(this.store, name, options, this.#context)
+    return new Keyspace(this.#context.store, name, options, this.#context)
   }
 
   /**
@@ -319,12 +321,12 @@ export class Dure implements AsyncDisposable {
    * A topic's schema is included once a process has published with a schema library that can emit JSON Schema, such as zod.
    */
   asyncApi(options: AsyncApiOptions = {}, call?: ReadOptions): Promise<AsyncApiDocument> {
-    return asyncApi({ store: this.store, log: this.#components.log }, options, call)
+    return asyncApi({ store: this.#context.store, log: this.#components.log }, options, call)
   }
 
   /** Correlates the events of one entity, such as an order, across topics that use the same event key. See `Choreography`. */
   choreography(topics: readonly { readonly name: string }[]): Choreography {
-    return new Choreography({ store: this.store, log: this.#components.log }, topics)
+    return new Choreography({ store: this.#context.store, log: this.#components.log }, topics)
   }
 
   /**
@@ -518,7 +520,7 @@ export class Dure implements AsyncDisposable {
    * Guarantees: see `Lease`.
    */
   lease(options: LeaseOptions): Promise<Lease> {
-    return this.store.lease(options)
+    return this.#context.store.lease(options)
   }
 
   /**
@@ -572,7 +574,7 @@ export class Dure implements AsyncDisposable {
   async backup(path: string, options?: BackupOptions): Promise<BackupResult> {
     // Loaded on demand: most programs never take a backup.
     const { backupStore } = await import('../cluster/node/backup/file/backup-store.ts')
-    return backupStore(this.store, path, options)
+    return backupStore(this.#context.store, path, options)
   }
 
   /**
@@ -580,7 +582,7 @@ export class Dure implements AsyncDisposable {
    * call.
    */
   cursor(options?: CallOptions): Promise<Cursor> {
-    return this.store.cursor(options)
+    return this.#context.store.cursor(options)
   }
 
   /**

@@ -1,7 +1,7 @@
 import { type Around, checkAround } from '../blocks/core/around.ts'
 import { Log } from '../blocks/core/log.ts'
 import { userOfToken } from '../foundation/caller.ts'
-import { checkNames, checkNamesStrictly, type Names } from '../foundation/check-names.ts'
+import { checkNames, type Names } from '../foundation/check-names.ts'
 import type { Logger } from '../foundation/logger.ts'
 import { described } from '../foundation/text/described.ts'
 import type { EventEngine } from '../ports/event-log/event-engine.ts'
@@ -235,7 +235,7 @@ function checkOpenOptions(options: AnyOptions): AnyOptions {
 }
 
 function checkTls(tls: TlsIdentity | false, { connect, token }: AnyOptions): void {
-  if (tls) checkNamesStrictly('tls', tls, { ca: true, cert: true, key: true })
+  if (tls) checkNames('tls', tls, { ca: true, cert: true, key: true })
   const hasIdentity = ({ cert, key }: TlsIdentity): boolean =>
     cert === undefined && key === undefined ? token !== undefined : Boolean(cert && key)
   if (connect !== undefined && (tls === false || (tls?.ca && hasIdentity(tls)))) return

@@ -1,21 +1,30 @@
 import { expect, test } from 'vitest'
-import { checkNames, type Names } from './check-names.ts'
+import { checkNames, type Names, stringFilter } from './check-names.ts'
 import { described } from './text/described.ts'
-import { suggest } from './text/suggest.ts'
 
 interface Options {
   readonly signal?: AbortSignal
   readonly timeoutMs?: number
   readonly ifVersion?: number
   readonly ttlMs?: number
+  readonly prefix?: string
+  readonly where?: object
 }
 
-const names: Names<Options> = { signal: true, timeoutMs: true, ifVersion: 'leave it out', ttlMs: true }
+const names: Names<Options> = {
+  signal: true,
+  timeoutMs: true,
+  ifVersion: 'leave it out',
+  ttlMs: 'number',
+  prefix: stringFilter,
+  where: 'object',
+}
 const check = (given: unknown) => () =>
   checkNames('the options', given as Options, names, { range: 'give from and to' })
 
 test.for([
   ['ttl', 'ttlMs'],
+  ['tllMs', 'ttlMs'],
   ['ttl_ms', 'ttlMs'],
   ['TTLMS', 'ttlMs'],
   ['ttlSeconds', 'ttlMs'],
@@ -29,15 +38,27 @@ test.for([
   expect(check({ [name]: 1 })).toThrow(`unknown property "${name}" in the options: did you mean "${meant}"?`)
 })
 
-test.for(['signals', 'version', 'key', 'retries', 'time', 'total', 'toString', '__proto__', 'constructor'])(
-  '%s is accepted, because it resembles no option',
+test.for(['key', 'retries', 'toString', '__proto__', 'constructor'])(
+  '%s resembles no option, so its error lists them',
   (name) => {
-    expect(check(JSON.parse(`{ ${JSON.stringify(name)}: 1 }`))).not.toThrow()
+    expect(check(JSON.parse(`{ ${JSON.stringify(name)}: 1 }`))).toThrow(
+      `unknown property "${name}" in the options: remove it; the accepted properties are signal, timeoutMs,`,
+    )
   },
 )
 
-test('a name that resembles an option is accepted if that option is given too', () => {
-  expect(check({ ttl: 60, ttlMs: 60_000 })).not.toThrow()
+test('a name that resembles an option is rejected even if that option is given too', () => {
+  expect(check({ ttl: 60, ttlMs: 60_000 })).toThrow('did you mean "ttlMs"?')
+})
+
+test.for([
+  [{ ttlMs: '5' }, 'ttlMs is a string in the options: pass a number'],
+  [{ ttlMs: null }, 'ttlMs is null in the options: pass a number'],
+  [{ where: null }, 'where is null in the options: pass an object'],
+  [{ prefix: 7 }, 'prefix is a number in the options: pass a string'],
+  [{ prefix: undefined }, 'prefix is undefined in the options: pass a value, or omit this filter'],
+] as const)('%o breaks the rule of its option', ([given, message]) => {
+  expect(check(given)).toThrow(message)
 })
 
 test('undefined is rejected only for an option whose absence changes the meaning of the call', () => {
@@ -55,11 +76,6 @@ test.for([
   [null, 'must be an object; got null'],
 ] as const)('%j is rejected as options', ([given, message]) => {
   expect(check(given)).toThrow(message)
-})
-
-test('a plural name is suggested for its singular, but not for a short prefix', () => {
-  expect(suggest('operation', ['comparisons', 'operations'], { isStrict: true })).toBe('operations')
-  expect(suggest('op', ['comparisons', 'operations'], { isStrict: true })).toBeUndefined()
 })
 
 test('the description of a value shows its type', () => {

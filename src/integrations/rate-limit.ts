@@ -1,9 +1,8 @@
 import { BackgroundTask } from '../blocks/core/background-task.ts'
-import { checkOptionNames } from '../blocks/core/check-option-names.ts'
 import { hasCode, isTransient } from '../blocks/core/classify-error.ts'
 import { Limiter } from '../blocks/limiter/limiter.ts'
 import { KEY_CHARACTERS_MAX } from '../blocks/limiter/limiter-rows.ts'
-import type { Names } from '../foundation/check-names.ts'
+import { checkOptions, type Names } from '../foundation/check-names.ts'
 import { internal } from '../foundation/internal.ts'
 import { described } from '../foundation/text/described.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
@@ -58,7 +57,7 @@ export function rateLimitCheck<Request>(
       'pass what `dure.limiter` returns',
     )
   const { context, rate } = limiter[internal]
-  checkOptionNames(context, options, { call: 'rateLimit', names: optionNames })
+  checkOptions('rateLimit', options, optionNames)
   const { key: keyOf, cost: costOf = () => 1, failOpen = false, timeoutMs } = options
   if (typeof keyOf !== 'function')
     refuseArgument(`key is ${described(keyOf)}`, 'pass a function from the request to its user or address')

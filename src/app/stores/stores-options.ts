@@ -1,6 +1,6 @@
 import { isPostgresUrl } from '../../drivers/postgres/postgres-url.ts'
 import { checkPostgresUrl, TLS_ADVICE } from '../../drivers/postgres/url-parameters.ts'
-import { checkNamesStrictly, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Dure } from '../dure.ts'
@@ -52,7 +52,7 @@ const names: Names<StoresOptions<unknown>> = {
 }
 
 export function checkStoresOptions<Blocks>(options: StoresOptions<Blocks>): void {
-  checkNamesStrictly('the options of openStores', options, names, {
+  checkNames('the options of openStores', options, names, {
     events: 'each store keeps its own topics, so omit it',
     ssl: TLS_ADVICE,
     engine: 'name the databases in servers',

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { compareBytes, concatBytes } from '../../foundation/bytes.ts'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { checkResourceName, NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import { BLOB_KEYSPACE_PREFIX, blobKeyspace } from '../../ports/key-value/blob-keys.ts'
 import type {
@@ -16,10 +16,8 @@ import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -48,8 +46,6 @@ import { Upload } from './upload.ts'
 
 const METADATA_BYTES_MAX = 64 << 10
 const PAGE_ROWS = 256
-/** The options with which `list` and `prune` select blobs. */
-const SELECTIONS = ['prefix', 'after', 'limit', 'keepLast']
 
 interface VersionedManifest {
   readonly manifest: Manifest
@@ -85,7 +81,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   constructor(context: BlockContext, name: string, options: BlobsOptions<Metadata> = {}) {
     checkResourceName('blob store', name, NAME_CHARACTERS_MAX - BLOB_KEYSPACE_PREFIX.length)
-    checkOptionNames(context, options, { call: 'dure.blobs', names: blobsNames })
+    checkOptions('dure.blobs', options, blobsNames)
     requireGuarantee(context.store.guarantees, { commit: 'partition', leases: true })
     const { schema, acknowledge, copies, graceMs = 60_000, resumeMs = 3_600_000 } = options
     checkInteger('graceMs', graceMs, 0, limits.ttlMsMax)
@@ -169,9 +165,6 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes a blob, and the failed uploads of its key. Returns whether the blob existed. */
   async delete(key: string, options: CallOptions = {}): Promise<boolean> {
-    refuseFilters('blobs.delete', options, {
-      siblings: [...Object.keys(putNames), ...SELECTIONS, 'start', 'end'],
-    })
     checkKey(key)
     const rows = this.#rows('delete', options, callNames)
     for (const row of await readPage(this.#context.store, rows.uploads(key), rows.call)) {
@@ -193,7 +186,6 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    */
   async prune(options: BlobPruneOptions): Promise<string[]> {
     const names = { prefix: true, keepLast: true, dryRun: true, ...callNames } as const
-    refuseFilters('blobs.prune', options, { names })
     const rows = this.#rows('prune', options, names)
     const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
@@ -211,12 +203,11 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes the chunks whose `graceMs` or `resumeMs` has passed. This also happens in the background, once a minute. */
   async collect(options: CallOptions = {}): Promise<void> {
-    refuseFilters('blobs.collect', options, { siblings: SELECTIONS })
     await collect(this.#rows('collect', options, callNames))
   }
 
   #rows<Options extends CallOptions>(method: string, options: Options, names: Names<Options>): BlobRows {
-    checkOptionNames(this.#context, options, { call: `blobs.${method}`, names })
+    checkOptions(`blobs.${method}`, options, names)
     const rows = new BlobRows(this.#context, this.name, options)
     validateCallOptions(rows.call)
     return rows

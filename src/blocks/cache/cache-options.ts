@@ -1,8 +1,6 @@
-import type { Misplaced, Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
 
 export interface CacheOptions<Value, SchemaInput = never> {
@@ -36,8 +34,8 @@ const names: Names<CacheOptions<unknown>> = {
 }
 const synonyms: Misplaced = { max: { meant: 'sizeBytesMax' }, maxSize: { meant: 'sizeBytesMax' } }
 
-export function settingsOf(context: BlockContext, options: CacheOptions<unknown>): CacheSettings {
-  checkOptionNames(context, options, { call: 'dure.cache', names, misplaced: synonyms })
+export function settingsOf(options: CacheOptions<unknown>): CacheSettings {
+  checkOptions('dure.cache', options, names, synonyms)
   const integer = (name: keyof CacheSettings, [min, max]: [number, number], fallback?: number): number => {
     const value = options?.[name] ?? fallback
     if (value !== undefined && Number.isInteger(value) && value >= min && value <= max) return value

@@ -1,4 +1,4 @@
-import type { Misplaced, Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { detached } from '../../foundation/detached.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -7,7 +7,6 @@ import type { Timer } from '../../runtime/runtime.ts'
 import { recordError, withDetachedSpan } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, unlessAborted } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -76,7 +75,7 @@ export function elect(
   task?: BackgroundTask,
   namespace: Namespace = '+election',
 ): Candidate {
-  checkOptionNames(context, options, { call: 'dure.elect', names: optionNames, misplaced: notInElections })
+  checkOptions('dure.elect', options, optionNames, notInElections)
   const { onError } = options
   checkLockName('election', name)
   if (typeof lead !== 'function') {

@@ -41,7 +41,7 @@ const names: Names<EraseOptions> = { ...purgeNames, waitMs: true }
 
 /** Implements `dure.erase`. See `DESIGN.md` for why the rounds end, and miss nothing. */
 export async function erase(context: BlockContext, options: EraseOptions): Promise<Erased> {
-  const call = checkPurge(context, 'dure.erase', options, names)
+  const call = checkPurge('dure.erase', options, names)
   const { key, waitMs = DEFAULT_WAIT_MS } = options
   checkWaitMs(waitMs)
   const erasure: Erasure = { context, key, call, counts: { runs: 0, jobs: 0, schedules: 0 } }

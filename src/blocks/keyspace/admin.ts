@@ -1,5 +1,6 @@
 import { afterChange, reasonOf, throwAfterChange } from '../../foundation/after-change.ts'
 import { equalBytes, utf8 } from '../../foundation/bytes.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { settingsKey } from '../../ports/cluster/keyspace-settings.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
@@ -17,13 +18,13 @@ import {
   removalKey,
 } from '../../ports/key-value/keyspace-removal.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { ScanAbortedError } from '../../ports/key-value/scan-aborted-error.ts'
 import { hasUnorderedScans, scanRange } from '../../ports/key-value/scan-range.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 import { deleteViewMetadata, refuseIfView, viewOwner } from './view-keyspace.ts'
@@ -56,7 +57,7 @@ export async function clearKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<void> {
-  refuseFilters('dure.clearKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME, context })
+  checkOptions('dure.clearKeyspace', call, callNames, { '*': DELETE_SOME })
   const { store } = context
   await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
@@ -75,7 +76,7 @@ export async function deleteKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<boolean> {
-  refuseFilters('dure.deleteKeyspace', call, { siblings: ['idempotencyKey'], advice: DELETE_SOME, context })
+  checkOptions('dure.deleteKeyspace', call, callNames, { '*': DELETE_SOME })
   const { store } = context
   await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true

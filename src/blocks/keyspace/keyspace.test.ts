@@ -97,7 +97,7 @@ describe('input validation', () => {
     [
       'a watch of a range without bounds',
       async (accounts) => accounts.watch({ range: { since: 'a' } }),
-      'has "since", but no bound',
+      'unknown property "since"',
     ],
     ['a watch up to a key', async (accounts) => accounts.watch({ to: 'b' }), '`range: { from, to }`'],
   ])('%s is refused, and nothing happens', async ([, call, message]) => {
@@ -132,8 +132,6 @@ describe('input validation', () => {
     for await (const entry of accounts.list()) {
       const result = await accounts.commit({ comparisons: [entry], operations: [{ kind: 'put', ...entry }] })
       expect(result.committed).toBe(true)
-      const found = await accounts.get(entry.key)
-      await accounts.put(entry.key, 91, { ...found, ifVersion: found.version })
     }
   })
 

@@ -1,10 +1,9 @@
 // Long because it is the public class of a keyspace: each method checks its arguments and documents its guarantee.
 
 import { compareBytes, equalBytes, prefixEnd } from '../../foundation/bytes.ts'
-import { checkNames } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { type Cursor, cursorFromText } from '../../ports/key-value/cursor.ts'
 import { getEach } from '../../ports/key-value/get-each.ts'
@@ -24,7 +23,14 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { readNames } from '../../ports/key-value/names.ts'
+import {
+  callNames,
+  checkTransactionNames,
+  notInCommitOptions,
+  notInWrites,
+  readNames,
+  sessionNames,
+} from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
 import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
@@ -49,6 +55,9 @@ import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarante
 import {
   checkWatchRange,
   codecOf,
+  commitNames,
+  joinedPutNames,
+  joinedWriteNames,
   type KeyspaceJoinOptions,
   type KeyspaceOptions,
   keyspaceWatchNames,
@@ -149,11 +158,12 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
 
   /** Returns the read levels of this keyspace, and whether it supports conditional writes. This reads the store. */
   async guarantees(options?: CallOptions): Promise<KeyspaceGuarantees> {
+    checkOptions('keyspace.guarantees', options, callNames)
     return keyspaceGuarantees(this.#store.guarantees, await settingsOf(this.#store, this.name, options))
   }
 
   async get(key: string, options?: ReadOptions): Promise<Entry<Value>> {
-    if (options !== undefined) checkNames('the options', options, readNames)
+    checkOptions('keyspace.get', options, readNames)
     const stored = await this.#inSpan('get', () => {
       const encoded = this.#key(key)
       return this.#admit(this.#readKind, this.#readOptions(options), (left) => this.#store.get(encoded, left))
@@ -172,7 +182,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
    */
   async getMany(keys: readonly string[], options?: ReadOptions): Promise<Entry<Value>[]> {
     if (!Array.isArray(keys)) refuseArgument(`the keys are ${described(keys)}`, 'pass an array of strings')
-    if (options !== undefined) checkNames('the options', options, readNames)
+    checkOptions('keyspace.getMany', options, readNames)
     // The caller may modify its array while the read runs.
     const names = [...keys]
     const encoded = names.map((key) => this.#key(key))
@@ -194,6 +204,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     value: Value | SchemaInput,
     options?: PutOptions & KeyspaceJoinOptions,
   ): Promise<Written> {
+    checkOptions('keyspace.put', options, joinedPutNames, notInWrites)
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
     const encoding = this.#isPlain ? encodeJson(value) : this.#codec.encode(value as Value)
@@ -244,6 +255,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
         'update got ttlMs, but counters and sets cannot expire: omit it, or put values into a keyspace created with conflicts newest',
       )
     }
+    checkOptions('keyspace.update', options, sessionNames)
     if (this.#store.update === undefined) {
       throw new DureError(
         'unsupported',
@@ -261,6 +273,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   async delete(key: string, options?: WriteOptions & KeyspaceJoinOptions): Promise<Deleted> {
+    checkOptions('keyspace.delete', options, joinedWriteNames, notInWrites)
     const write = (): Promise<Deleted> => {
       const stored = this.#key(key)
       const call = this.#writeOptions(options)
@@ -415,8 +428,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     changes: KeyspaceTransaction<Value | SchemaInput>,
     options?: SessionOptions & KeyspaceJoinOptions,
   ) {
+    checkTransactionNames(changes)
     validateTransactionShape(changes)
-    refuseDryRun('keyspace.commit', options)
+    checkOptions('keyspace.commit', options, commitNames, notInCommitOptions)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
     }
@@ -452,8 +466,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
    * throws instead of being ignored, because the write would otherwise survive the caller's rollback.
    */
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
-    // If `options` is not an object, return it unchanged, so that the store rejects it.
-    if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
+    if (options === undefined) return options
     const { tx, idempotencyKey } = options as KeyspaceJoinOptions & WriteOptions
     const copy = { ...options, ...(idempotencyKey && { idempotencyKey: scopedKey('store', idempotencyKey) }) }
     // A store that cannot join SQL transactions also takes `null` or `false` for no transaction.
@@ -464,10 +477,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   #inOrder<Options extends WriteOptions, Result>(write: KeyWrite<Options, Result>): Promise<Result> {
-    const { call } = write
-    // The store rejects options that are not an object.
-    const isMalformed = call !== undefined && (typeof call !== 'object' || !call || Array.isArray(call))
-    if (this.#context === undefined || isMalformed) return sendAfterYield(this.#store, write)
+    if (this.#context === undefined) return sendAfterYield(this.#store, write)
     if (this.#indexes !== undefined) return runInOrder(this.#context, write)
     return this.#isPlain ? sendAfterYield(this.#store, write) : sendInOrder(this.#context, write)
   }

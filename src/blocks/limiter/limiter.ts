@@ -1,4 +1,4 @@
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -7,10 +7,8 @@ import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { inFlight } from '../core/monitor.ts'
 import { isDureTx } from '../core/orm-adapters/open-transaction.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { joinAttempt } from '../transaction/attempt.ts'
 import type { JoinOptions } from '../transaction/join.ts'
 import type { Transactions } from '../transaction/transact.ts'
@@ -78,7 +76,6 @@ export class Limiter {
   constructor(dependencies: Dependencies, name: string, options: LimiterOptions) {
     checkResourceName('limiter', name)
     checkNames('the options of dure.limiter', options, rateNames, synonyms)
-    checkOptionNames(dependencies.context, options, { call: 'dure.limiter', names: rateNames })
     const { count, perMs } = options
     if (!(Number.isSafeInteger(count) && count > 0))
       refuseArgument(`count is ${described(count)}`, 'use an integer above 0')
@@ -97,7 +94,7 @@ export class Limiter {
   async take(key: string, options: TakeOptions = {}): Promise<Allowance> {
     const { context, takes, transactions } = this.#dependencies
     checkLimiterKey(key)
-    checkOptionNames(context, options, { call: 'limiter.take', names: takeNames, misplaced: takeSynonyms })
+    checkOptions('limiter.take', options, takeNames, takeSynonyms)
     const { cost = 1, tx, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
@@ -114,9 +111,8 @@ export class Limiter {
 
   /** Gives a key its whole allowance back, for example after a successful login. */
   async reset(key: string, options: CallOptions = {}): Promise<void> {
-    refuseFilters('limiter.reset', options, { siblings: ['cost'] })
     const { context } = this.#dependencies
-    checkOptionNames(context, options, { call: 'limiter.reset', names: callNames })
+    checkOptions('limiter.reset', options, callNames)
     await resetLimiterKey(context.store, this.name, key, {
       signal: options.signal,
       timeoutMs: options.timeoutMs,

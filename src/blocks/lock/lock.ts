@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { recordedForCaller, withoutRecording } from '../../ports/key-value/handler-writes.ts'
@@ -9,7 +9,6 @@ import { writeObstacleOf } from '../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
@@ -153,7 +152,7 @@ export class Locks {
     body: (lock: Claim) => Result | Promise<Result>,
     options: LockOptions = {},
   ): Promise<Result> {
-    checkOptionNames(this.#context, options, { call: 'dure.lock', names: optionNames, misplaced: notInLocks })
+    checkOptions('dure.lock', options, optionNames, notInLocks)
     const names = checkArguments(nameOrNames, body, options)
     options = { ...options }
     const descriptor = { name: 'lock', attributes: { 'dure.lock.names': [...names] } }

@@ -1,10 +1,9 @@
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { isAtLeast, later } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
 import { type AwaitOptions, awaitRange, type Failure } from '../core/rows/await-row.ts'
@@ -81,7 +80,7 @@ export class Projection<Data, Row> {
     name: string,
     options: ProjectionOptions<Data, Row>,
   ) {
-    checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
+    checkOptions('dure.projection', options, names as Names<typeof options>)
     checkSource(name, options)
     this.name = name
     this.#context = context

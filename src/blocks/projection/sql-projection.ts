@@ -1,5 +1,5 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -7,7 +7,6 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import { aborted, sleep } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { hasCode } from '../core/classify-error.ts'
 import type { Closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
@@ -69,7 +68,7 @@ export class SqlProjection<Data> {
   #isVerified = false
 
   constructor(context: TopicContext, name: string, options: SqlProjectionOptions<Data>) {
-    checkOptionNames(context, options, { call: 'dure.projection', names: names as Names<typeof options> })
+    checkOptions('dure.projection', options, names as Names<typeof options>)
     checkSource(name, options)
     if (typeof options.into?.transaction !== 'function') {
       refuseArgument(`into is ${described(options.into)}`, 'pass postgres(…) from dure/databases')

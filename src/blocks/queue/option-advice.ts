@@ -14,7 +14,7 @@ const retries = (call: string): Advice => ({
     'retry',
     'maxRetries',
   ),
-  ...advising(`pass "backoffMs" to ${call}`, 'backoff', 'retryDelay', 'retryBackoff'),
+  ...advising(`pass "backoffMs" to ${call}`, 'retryDelay', 'retryBackoff'),
 })
 
 const retention: Advice = {
@@ -72,4 +72,4 @@ export const foreignQueueOptions: Advice = {
 
 /** The advice for each filter that a caller may pass to a call that has none. */
 export const wholeQueue = (call: string, advice: string): Advice =>
-  advising(`${call} applies to the whole queue; ${advice}`, 'key', 'name', 'state', 'id', 'after', 'limit')
+  advising(`${call} applies to the whole queue; ${advice}`, 'key', 'name', 'state', '*')

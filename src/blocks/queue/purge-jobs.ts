@@ -1,12 +1,10 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions, FILTER, type Names } from '../../foundation/check-names.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { readPages } from '../core/rows/read-pages.ts'
 import { savedKeysKey } from '../core/saved-keys.ts'
 import { forgetKey } from './activity/record-activity.ts'
@@ -51,35 +49,26 @@ export const purgeNames: Names<PurgeOptions> = {
   ...callNames,
 }
 
-const jobNames: Names<PurgeJobsOptions> = { key: true, olderThanMs: true, ...callNames }
-
-/** Refuses an unknown option, because ignoring a filter would delete more than the caller intended. */
-function refuseUnknown(call: string, options: object, known: object, advice: string): void {
-  for (const [name, value] of Object.entries(typeof options === 'object' ? { ...options } : {}))
-    if (value !== undefined && !Object.hasOwn(known, name))
-      refuseArgument(`${call} has no option "${name}", so nothing was deleted`, advice)
-}
+const jobNames: Names<PurgeJobsOptions> = { key: FILTER, olderThanMs: FILTER, ...callNames }
 
 export function checkPurge<Options extends PurgeOptions>(
-  context: BlockContext,
   call: string,
   options: Options,
   names: Names<Options>,
 ): CallOptions {
-  refuseUnknown(call, options, names, 'it selects only by "key"')
-  checkOptionNames(context, options, { call, names })
+  checkOptions(call, options, names, { '*': 'it selects only by "key"' })
   if (keyOf({}, undefined, options?.key) === undefined)
     refuseArgument(`${call} has no key`, `${purgeNames.key}`)
   return { signal: options.signal, timeoutMs: options.timeoutMs }
 }
 
 export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Promise<PurgedJobs> {
-  refuseUnknown('queue.purge', options, jobNames, 'it selects ended jobs by "key" and "olderThanMs"')
-  checkOptionNames<object>(ref.context, options, { call: 'queue.purge', names: jobNames })
+  checkNames<object>('the options of queue.purge', options, jobNames, {
+    '*': 'it selects ended jobs by "key" and "olderThanMs"',
+  })
   const { olderThanMs, signal, timeoutMs } = options
   const key = keyOf({}, undefined, options.key)
-  // A key that is undefined by mistake must not select the jobs of all keys.
-  if (key === undefined && (olderThanMs === undefined || 'key' in options))
+  if (key === undefined && olderThanMs === undefined)
     refuseArgument('queue.purge has no key', `${purgeNames.key}, or pass only "olderThanMs"`)
   const call = { signal, timeoutMs }
   const isOld = olderThan(ref.context, olderThanMs)

@@ -1,6 +1,7 @@
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
+import { uncheckedStore } from '../../ports/key-value/checked-store.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { Keyspace } from '../keyspace/keyspace.ts'
 import { hiddenError } from '../service/incoming/hidden-error.ts'
@@ -64,7 +65,7 @@ export function holdHandler<Body>(
   body: Body,
   retention?: HoldRetention,
 ) => Promise<HoldResponse> {
-  const states = new Keyspace<HoldState>(dure.store, 'dure-holds')
+  const states = new Keyspace<HoldState>(uncheckedStore(dure.store), 'dure-holds')
   return async (key, phase, provided, retention) => {
     const body = copyValue(provided)
     if (!key || !isPhase(phase)) {

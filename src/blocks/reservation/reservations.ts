@@ -1,4 +1,5 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { RESERVATION_SAGA } from '../../foundation/internal-sagas.ts'
@@ -10,7 +11,6 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { awaitedTimers, type BlockContext, sleep } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
@@ -158,11 +158,7 @@ export class Reservations {
     if (typeof body !== 'function')
       refuseArgument(`the body of the reservation is ${described(body)}`, 'pass a function')
     const misplaced = { tx: 'a reservation calls other services, and cannot join a transaction' }
-    checkOptionNames(this.#context, options, {
-      call: 'dure.reserve',
-      names: { ...callNames, keepMs: true },
-      misplaced,
-    })
+    checkOptions('dure.reserve', options, { ...callNames, keepMs: true }, misplaced)
     const { keepMs, ...call } = options
     validateCallOptions(call)
     const { timeoutMs = TIMEOUT_MS, signal } = options
@@ -206,7 +202,7 @@ export class Reservations {
       chain: TryChain,
     ): Promise<void> => {
       const address = addressOf(participant)
-      checkOptionNames(this.#context, options, { call: 'parts.try', names: { timeoutMs: true } })
+      checkOptions('parts.try', options, { timeoutMs: true })
       validateCallOptions(options)
       const { timeoutMs } = options
       const place = `${sends.length + 1}.${identity}`

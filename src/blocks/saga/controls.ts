@@ -89,7 +89,7 @@ export async function setSagaPaused(
 ): Promise<void> {
   const { store } = context
   const name = isPaused ? 'saga.pause' : 'saga.resume'
-  const options = checkCall(context, name, given)
+  const options = checkCall(name, given)
   const key = haltKey(anyQueueOf(saga))
   const write: Operation = isPaused ? { kind: 'put', key, value: utf8('{}') } : { kind: 'delete', key }
   const subject = `the pause of the saga ${saga}`

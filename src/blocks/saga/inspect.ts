@@ -1,5 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { isInternalSaga } from '../../foundation/internal-sagas.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -10,7 +10,6 @@ import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
@@ -183,7 +182,7 @@ export async function* listSagas(
   options: ListSagasOptions = {},
   { consistency }: Pick<ReadOptions, 'consistency'> = {},
 ): AsyncGenerator<SagaSummary> {
-  checkListOptions(context, options)
+  checkListOptions(options)
   let left = options.limit ?? Number.POSITIVE_INFINITY
   for await (const summary of candidates(context, saga, options, consistency)) {
     if (!matches(summary, options)) continue
@@ -253,7 +252,7 @@ export async function readSagaPage(
   saga: string,
   options: ListSagasOptions & { readonly limit: number },
 ): Promise<{ readonly sagas: readonly SagaSummary[]; readonly next: string | undefined }> {
-  checkListOptions(context, options)
+  checkListOptions(options)
   const { limit } = options
   const sagas: SagaSummary[] = []
   let rows = 0
@@ -267,9 +266,9 @@ export async function readSagaPage(
   return { sagas, next: undefined }
 }
 
-function checkListOptions(context: BlockContext, options: ListSagasOptions): void {
+function checkListOptions(options: ListSagasOptions): void {
   const misplaced = { status: { meant: 'state' }, cursor: { meant: 'after' } }
-  checkOptionNames(context, options, { call: 'saga.list', names: listOptionNames, misplaced })
+  checkOptions('saga.list', options, listOptionNames, misplaced)
   const { state, key, after, limit, newestFirst = false } = options
   if (typeof newestFirst !== 'boolean')
     refuseArgument(`newestFirst is ${described(newestFirst)}`, 'use true or false')

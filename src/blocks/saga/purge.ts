@@ -70,7 +70,7 @@ export async function purgeSaga(
   saga: string,
   options: PurgeOptions,
 ): Promise<PurgedRuns> {
-  const call = checkPurge(context, 'saga.purge', options, purgeNames)
+  const call = checkPurge('saga.purge', options, purgeNames)
   const { key } = options
   const queues = await queuesOf(context.store, saga, call)
   const keysByQueue = new Map(queues.map((queue) => [queue, new Set([key])]))

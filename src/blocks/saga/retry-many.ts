@@ -1,6 +1,5 @@
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
@@ -38,7 +37,6 @@ export async function retryMany(
   saga: string,
   options: RetrySagasOptions,
 ): Promise<number> {
-  refuseDryRun('saga.retryMany', options)
   checkNames('the options of saga.retryMany', options, optionNames)
   const { state, key, from, keepMessages, acceptChanges, repeat, limit, signal, timeoutMs } = options
   const call = { signal, timeoutMs }

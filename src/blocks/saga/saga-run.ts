@@ -1,8 +1,7 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -10,7 +9,6 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { errorText } from '../core/error-text.ts'
 import { scopedMessageKey } from '../core/key-scope.ts'
 import { inFlight, logOf } from '../core/monitor.ts'
@@ -177,11 +175,7 @@ export class SagaRun<Result = unknown> {
   }
 
   async #send(name: string, message: unknown, options: SendOptions): Promise<void> {
-    checkOptionNames(this.#context, options, {
-      call: 'run.send',
-      names: sendOptionNames,
-      foreign: foreignSendOptions,
-    })
+    checkOptions('run.send', options, sendOptionNames, foreignSendOptions)
     const { idempotencyKey, tx, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
@@ -215,7 +209,7 @@ export class SagaRun<Result = unknown> {
       timeoutMs: { meant: 'waitMs' },
       tx: 'a reply cannot arrive before the commit: use send',
     }
-    checkNames('the options', options, names, misplaced)
+    checkOptions('run.ask', options, names, misplaced)
     const { idempotencyKey, waitMs, signal } = options
     checkWaitMs(waitMs)
     const sent = newMessage(name, message, idempotencyKey)
@@ -239,7 +233,7 @@ export class SagaRun<Result = unknown> {
     options: CallOptions & Partial<JoinOptions>,
   ): Promise<boolean | undefined>
   cancel(reason = 'it was cancelled', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
-    refuseDryRun('run.cancel', options)
+    checkOptions('run.cancel', options, { tx: true, ...callNames })
     checkReason(reason)
     noteEnded(this.#context, this.#saga, this.id)
     const tx = options?.tx
@@ -267,7 +261,7 @@ export class SagaRun<Result = unknown> {
   /** Overload for callers whose `tx` may be undefined. */
   stop(reason: string | undefined, options: CallOptions & Partial<JoinOptions>): Promise<boolean | undefined>
   stop(reason = 'no reason was given', options: CallOptions & Partial<JoinOptions> = {}): Promise<unknown> {
-    refuseDryRun('run.stop', options)
+    checkOptions('run.stop', options, { tx: true, ...callNames })
     checkReason(reason)
     noteEnded(this.#context, this.#saga, this.id)
     const tx = options?.tx
@@ -286,8 +280,8 @@ export class SagaRun<Result = unknown> {
    * received messages, and `keepMessages` is not set.
    */
   async retry(options: RetrySagaOptions = {}): Promise<boolean> {
-    checkNames(
-      'the options',
+    checkOptions(
+      'run.retry',
       options,
       { from: true, keepMessages: true, acceptChanges: true, ...callNames },
       withoutTx,
@@ -310,8 +304,7 @@ export class SagaRun<Result = unknown> {
    * `repeat` does not name.
    */
   async restart(options: RestartSagaOptions = {}): Promise<boolean> {
-    refuseDryRun('run.restart', options)
-    checkNames('the options', options, { repeat: true, ...callNames }, withoutTx)
+    checkOptions('run.restart', options, { repeat: true, ...callNames }, withoutTx)
     const { repeat, signal, timeoutMs } = options
     checkRepeat(repeat)
     const call = { signal, timeoutMs, identity: this.#identity }
@@ -325,7 +318,8 @@ export class SagaRun<Result = unknown> {
    * being compensated, it skips the step's compensation instead. The step's state becomes `skipped` or `undo-skipped`.
    * Returns false if the step does not exist or has nothing left to do.
    */
-  skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
+  async skip(step: string, result?: unknown, options: CallOptions = {}): Promise<boolean> {
+    checkOptions('run.skip', options, callNames, withoutTx)
     const encoded = encodeResult(result, `the result of the step ${step}`)
     return this.#withCall(options, (call) =>
       skipStep(this.#context, this.#saga, this.id, step, encoded, call),
@@ -341,7 +335,6 @@ export class SagaRun<Result = unknown> {
   }
 
   async #join(put: () => Operation, options: CallOptions & JoinOptions): Promise<void> {
-    checkNames('the options', options, { tx: true, ...callNames })
     const { tx } = options
     const creation = { operations: [put()] }
     if (!isDureTx(tx)) return createInSql(this.#context, creation, { ...options, tx })
@@ -351,8 +344,6 @@ export class SagaRun<Result = unknown> {
 
   /** Rejects the option `tx`, and copies the other options. */
   async #withCall(options: CallOptions, change: (call: RunCall) => Promise<boolean>): Promise<boolean> {
-    refuseDryRun('a change of a saga run', options)
-    checkNames('the options', options, callNames, withoutTx)
     return change({ signal: options.signal, timeoutMs: options.timeoutMs, identity: this.#identity })
   }
 }

@@ -129,8 +129,7 @@ test('ids of two UUIDs fit at any depth, and keys stay distinct and short enough
 
 test('start joins a transaction, repairs refuse one, and options of other libraries are named', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    const { dure } = start()
     const saga = dure.saga('trip', (steps) => steps.receive('go'))
     const rolledBack = dure.transact(async (tx) => {
       expect(await saga.start(undefined, { id: 'a', tx })).toBeUndefined()
@@ -151,9 +150,6 @@ test('start joins a transaction, repairs refuse one, and options of other librar
       await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject({ code: 'invalid' })))
     })
     expect((await run.state())?.state).toBe('running')
-    // @ts-expect-error: an option of another library.
-    await saga.start(undefined, { id: 'b', workflowId: 'b' })
-    expect(logger.entries).toMatchObject([
-      { message: 'saga.start ignores the option "workflowId": use `id`' },
-    ])
+    const foreign = { id: 'b', workflowId: 'b' }
+    await expect(async () => saga.start(undefined, foreign)).rejects.toThrow('saga.start: use `id`')
   }))

@@ -1,10 +1,8 @@
 import type { Cron } from 'croner'
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { createCron } from './create-cron.ts'
 
 /** When a schedule runs: by a cron expression, or at a fixed interval. */
@@ -57,7 +55,6 @@ export const belongInWhen = { tz: IN_WHEN, timezone: IN_WHEN, timeZone: IN_WHEN 
  * caller's other options.
  */
 export function dueTimesOf(
-  context: Pick<BlockContext, 'runtime' | 'monitor'>,
   when: When,
   call = 'dure.schedule(name, when)',
   elsewhere: Misplaced = {},
@@ -70,7 +67,7 @@ export function dueTimesOf(
   if (cron !== undefined && everyMs !== undefined)
     refuseArgument('the schedule has both cron and everyMs', 'use one of them')
   if ('everyMs' in when && cron === undefined) {
-    checkOptionNames(context, when, { call, names: { everyMs: true } })
+    checkOptions(call, when, { everyMs: true }, { timeZone: 'it applies only to cron' })
     if (!(everyMs !== undefined && Number.isSafeInteger(everyMs) && everyMs >= limits.ttlMsMin)) {
       refuseArgument(
         `everyMs is ${described(everyMs)}`,
@@ -79,7 +76,6 @@ export function dueTimesOf(
     }
     return intervalTimes(everyMs)
   }
-  checkOptionNames<object>(context, when, { call, names: { cron: true, timeZone: true } })
   // Reject a null or empty time zone, such as one from a nullable database column. It would select the local time zone
   // of whichever machine computes the next occurrence.
   if (typeof timeZone !== 'string' || timeZone === '')

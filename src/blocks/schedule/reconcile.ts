@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { copyValue } from '../../foundation/json/copy-value.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
@@ -57,7 +56,6 @@ interface ReconcileResult {
 
 export function checkReconciliation<Value>(reconciliation: Reconciliation<Value>): void {
   checkNames('what to reconcile', reconciliation, names as Names<Reconciliation<Value>>)
-  refuseDryRun('dure.reconcile', reconciliation)
   const { source, target, mend, settleMs = SETTLE_MS } = reconciliation
   for (const [name, value] of Object.entries({ source, target, mend })) {
     if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'pass a function')

@@ -6,12 +6,12 @@ import { readRuns, readSchedule } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
 test('cron times follow daylight saving time', () =>
-  inVirtualTime(async ({ runtime }) => {
-    const { after } = dueTimesOf({ runtime }, { cron: '30 8 * * *', timeZone: 'Europe/Berlin' })
+  inVirtualTime(async () => {
+    const { after } = dueTimesOf({ cron: '30 8 * * *', timeZone: 'Europe/Berlin' })
     const next = (from: string) => new Date(after(Date.parse(from))!).toISOString()
     expect(next('2026-03-28T00:00:00Z')).toBe('2026-03-28T07:30:00.000Z')
     expect(next('2026-03-28T07:30:00Z')).toBe('2026-03-29T06:30:00.000Z')
-    expect(dueTimesOf({ runtime }, { everyMs: 60_000 }).after(60_000)).toBe(120_000)
+    expect(dueTimesOf({ everyMs: 60_000 }).after(60_000)).toBe(120_000)
   }))
 
 test.for([
@@ -24,8 +24,8 @@ test.for([
   ['0 0 * * 3/2', '01-03T00:00:00 01-05T00:00:00 01-07T00:00:00 01-10T00:00:00'],
   ['10-30/10 * * * *', '01-01T00:10:00 01-01T00:20:00 01-01T00:30:00 01-01T01:10:00'],
 ] as const)('the step in %s begins at its start value', ([cron, expected]) =>
-  inVirtualTime(async ({ runtime }) => {
-    const { after, text } = dueTimesOf({ runtime }, { cron })
+  inVirtualTime(async () => {
+    const { after, text } = dueTimesOf({ cron })
     // A Monday.
     let ms = Date.parse('2024-01-01T00:00:00Z')
     const times = Array.from({ length: 4 }, () => {

@@ -1,18 +1,17 @@
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions, validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkDelay, checkFailureOptions, checkRetryLimits } from '../core/failure-policy.ts'
 import { type CloseOptions, closable } from '../core/graceful-close.ts'
 import { checkPositiveInteger } from '../core/job-settings.ts'
 import { callHook, logOf } from '../core/monitor.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { elect } from '../election/elect.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import { removeSchedule } from './admin.ts'
@@ -101,7 +100,7 @@ export function schedule(
 ): Schedule {
   const [when, options] = splitLimits(givenWhen, givenOptions)
   checkLockName('schedule', name)
-  checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
+  checkOptions('dure.schedule', options, optionNames, foreign)
   const { attempts, timeoutMs, graceMs, onError, onTrouble } = options
   if (typeof run !== 'function')
     throw new DureError('invalid', `handler must be a function; got ${described(run)}`)
@@ -109,7 +108,7 @@ export function schedule(
   checkRetryLimits(options)
   if (attempts !== undefined && attempts !== Infinity) checkPositiveInteger('attempts', attempts)
   if (graceMs !== undefined) checkDelay('graceMs', graceMs)
-  const times = dueTimesOf(context, when)
+  const times = dueTimesOf(when)
   const timing = timingOf(times, options)
   const where = `schedule ${name}`
   if (times.after(context.runtime.clock.wallMs()) === undefined) {
@@ -174,7 +173,7 @@ export function schedule(
     close,
     [Symbol.asyncDispose]: () => close(),
     async remove(call?: CallOptions): Promise<void> {
-      refuseFilters('schedule.remove', call)
+      checkOptions('schedule.remove', call, callNames)
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)
       // Stop the schedule in this process without waiting: the caller may be its own handler, which would deadlock.

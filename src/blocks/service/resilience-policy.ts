@@ -1,12 +1,11 @@
 import { backoffMs } from '../../foundation/backoff.ts'
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type BlockRuntime, sleep } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { callHook, logOf, reportTrouble } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { guardReporter } from './breaker-rows.ts'
@@ -107,7 +106,7 @@ export class ResiliencePolicy<Arguments extends readonly unknown[], Result> {
   #isHanging = false
 
   constructor(runtime: BlockRuntime, run: Run<Arguments, Result>, options: GuardOptions) {
-    checkOptions(runtime, run, options)
+    checkGuard(run, options)
     this.#runtime = runtime
     this.#run = run
     this.#options = { ...options }
@@ -290,10 +289,10 @@ const numericOptions = {
   waiting: { min: 0, advice: 'use 0 or more; 0 disables queueing' },
 } as const
 
-function checkOptions(runtime: BlockRuntime, run: unknown, options: GuardOptions): void {
+function checkGuard(run: unknown, options: GuardOptions): void {
   if (typeof run !== 'function')
     throw new DureError('invalid', `the first argument of guard must be a function; got ${described(run)}`)
-  checkOptionNames<GuardOptions>({ runtime }, options, { call: 'guard', names: guardNames })
+  checkOptions<GuardOptions>('guard', options, guardNames)
   checkOnTrouble(options.onTrouble)
   checkReportTo(options)
   checkNumbers(options)

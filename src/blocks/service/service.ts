@@ -1,10 +1,9 @@
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { inFlight, reportTrouble } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
@@ -75,7 +74,7 @@ export class Service {
     shared?: Service,
   ) {
     checkResourceName('service', name)
-    checkOptionNames(context, options, { call: 'dure.service', names: serviceNames })
+    checkOptions('dure.service', options, serviceNames)
     checkOnTrouble(options.onTrouble)
     checkNumbers(options)
     this.#bulkhead = new Bulkhead(options)
@@ -93,7 +92,7 @@ export class Service {
    * caller could read them.
    */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
-    checkOptionNames(this.#context, options, { call: 'service.register', names: registerNames })
+    checkOptions('service.register', options, registerNames)
     const { runtime } = this.#context
     const registration = new Registration(this.#context, this.#session, this.name, {
       id: runtime.random.id().toString(36),

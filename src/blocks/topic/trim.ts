@@ -6,7 +6,6 @@ import { after, countBetween, earlier, later, positionFromText } from '../../por
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { refuseFilters } from '../core/refuse-filters.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { appliedByAllProjections } from '../core/rows/projection-checkpoints.ts'
 import { parseCursor } from './cursor.ts'
@@ -63,7 +62,6 @@ export async function trimTopic(
   handledBefore = (end: LogPosition, start: LogPosition): Promise<LogPosition> =>
     handledByAll(store, topic, end, start),
 ): Promise<number> {
-  refuseFilters('trim', options, { names })
   checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)

@@ -1,6 +1,5 @@
-import type { Names } from '../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { SessionOptions } from '../../ports/key-value/key-value-store.ts'
 import { sessionNames } from '../../ports/key-value/names.ts'
@@ -11,7 +10,6 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, comparisonsOf } from '../core/claim/claim.ts'
 import { inFlight } from '../core/monitor.ts'
 import { type OpenTransaction, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
@@ -169,8 +167,7 @@ export class Transactions {
   }
 
   #checkedCall(options: TransactOptions): SqlCallOptions {
-    refuseDryRun('dure.transact', options)
-    checkOptionNames(this.#context, options, { call: 'dure.transact', names: optionNames })
+    checkOptions('dure.transact', options, optionNames)
     const { idempotencyKey: _, holding: __, session, tx, ...rest } = options
     writesOf(session)?.transacted()
     validateCallOptions(rest)

@@ -110,7 +110,7 @@ function adviceOn(name: string, value: string): string | undefined {
   if (value === '' && (Object.hasOwn(ACCEPTED, name) || Object.hasOwn(VARIABLES, name))) return undefined
   const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined
   if (!Object.hasOwn(ACCEPTED, name)) {
-    const meant = suggest(name, Object.keys(ACCEPTED), { isStrict: true })
+    const meant = suggest(name, Object.keys(ACCEPTED))
     return advice ?? (meant === undefined ? 'remove it' : `write ${meant}`)
   }
   const values = ACCEPTED[name]

@@ -1,4 +1,4 @@
-import { checkNamesStrictly, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { refuseClearText, type Secret } from '../../foundation/clear-text.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -59,7 +59,7 @@ const PASSWORD: Secret = { name: 'the password of etcd', advice: 'use endpoints 
 
 /** Validates the options and parses the endpoints, without connecting. */
 export function readEndpoints(options: EtcdOptions): readonly Endpoint[] {
-  checkNamesStrictly('the options of etcd', options, names, misplaced)
+  checkNames('the options of etcd', options, names, misplaced)
   const { endpoints, username, password, tls, keyPrefix } = options
   if (endpoints !== undefined && !Array.isArray(endpoints)) {
     refuseArgument(`endpoints is ${described(endpoints)}`, "pass an array, for example ['127.0.0.1:2379']")

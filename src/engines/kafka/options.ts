@@ -1,5 +1,5 @@
 import type { ConnectionOptions } from 'node:tls'
-import { checkNamesStrictly, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { refuseClearText, type Secret } from '../../foundation/clear-text.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -53,7 +53,7 @@ export function refuseClearPassword({ tls, sasl }: KafkaOptions, addresses: read
 }
 
 export function checkKafkaOptions(options: KafkaOptions): void {
-  checkNamesStrictly('the options of kafka', options, names, misplaced)
+  checkNames('the options of kafka', options, names, misplaced)
   const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
   if (
     !Array.isArray(brokers) ||

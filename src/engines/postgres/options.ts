@@ -1,6 +1,6 @@
 import { isPostgresUrl } from '../../drivers/postgres/postgres-url.ts'
 import { checkPostgresUrl, TLS_ADVICE } from '../../drivers/postgres/url-parameters.ts'
-import { checkNamesStrictly, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
@@ -52,7 +52,7 @@ const misplaced: Misplaced = {
 }
 
 export function checkOptions(options: EngineOptions): void {
-  checkNamesStrictly('the options of postgres', options, names, misplaced)
+  checkNames('the options of postgres', options, names, misplaced)
   if (options.pool === undefined) checkUrls(options)
   else checkPool(options)
   if (options.schema !== undefined) checkSchemaName(options.schema)

@@ -1,7 +1,5 @@
 /** A word with a larger edit distance is not considered a typo. */
 const EDITS_MAX = 3
-/** A shorter name is one edit away from many unrelated words. */
-const STRICT_LENGTH_MIN = 6
 const TIME_UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
 
 /**
@@ -10,31 +8,22 @@ const TIME_UNIT = /^(?:millis|milliseconds?|s|secs?|seconds?|mins?|minutes?)?$/
  *
  * ```ts
  * suggest('list-apend', ['list-append', 'bank']) // 'list-append'
- * suggest('ttl_seconds', ['signal', 'ttlMs'], { isStrict: true }) // 'ttlMs'
+ * suggest('ttl_seconds', ['signal', 'ttlMs']) // 'ttlMs'
  * ```
- *
- * Pass `isStrict` if the word may be valid, and is refused only because it has a suggestion. It then finds at most one
- * edit in a long name or two swapped neighbours in any name, and neither a plural nor a prefix.
  */
-export function suggest(
-  word: string,
-  known: readonly string[],
-  { isStrict = false } = {},
-): string | undefined {
+export function suggest(word: string, known: readonly string[]): string | undefined {
   const letters = lettersOf(word)
   let best: string | undefined
   let bestEdits = EDITS_MAX + 1
   for (const candidate of known) {
     const other = lettersOf(candidate)
     if (letters === other || differsInTimeUnit(letters, other)) return candidate
-    if (isStrict && [other, other.replace(/ms$/, '')].some((name) => isSwapOf(letters, name)))
-      return candidate
-    const editsMax = Math.min(bestEdits - 1, editsAllowed(letters, other, isStrict))
+    const editsMax = Math.min(bestEdits - 1, editsAllowed(letters, other))
     if (Math.abs(letters.length - other.length) > editsMax) continue
     const edits = editsBetween(letters, other)
     if (edits <= editsMax) [best, bestEdits] = [candidate, edits]
   }
-  if (best !== undefined || isStrict || letters.length < 3) return best
+  if (best !== undefined || letters.length < 3) return best
   return known.find((candidate) => lettersOf(candidate).startsWith(letters))
 }
 
@@ -45,13 +34,7 @@ const differsInTimeUnit = (letters: string, known: string): boolean =>
   letters.startsWith(known.slice(0, -2)) &&
   TIME_UNIT.test(letters.slice(known.length - 2))
 
-const isSwapOf = (letters: string, known: string): boolean =>
-  letters.length === known.length &&
-  [...letters].sort().join() === [...known].sort().join() &&
-  editsBetween(letters, known) === 1
-
-function editsAllowed(letters: string, known: string, isStrict: boolean): number {
-  if (isStrict) return known.length >= STRICT_LENGTH_MIN && letters !== `${known}s` ? 1 : 0
+function editsAllowed(letters: string, known: string): number {
   // Fewer than half of the characters may change.
   return Math.ceil(Math.max(letters.length, known.length) / 2) - 1
 }

@@ -1,9 +1,8 @@
-import type { Misplaced, Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import type { ClaimRequest, ClaimSource, Selection } from './claim.ts'
 import type {
   Append,
   CallOptions,
-  Comparison,
   KeyRange,
   Operation,
   PutOptions,
@@ -65,14 +64,14 @@ export const notInWrites: Misplaced = {
  */
 export const notInWatches: Misplaced = { cursor: { meant: 'from' } }
 
-export const transactionNames: Names<Transaction> = {
+const transactionNames: Names<Transaction> = {
   operations: true,
   comparisons: 'omit it for an unconditional commit',
   ranges: 'omit it for an unconditional commit',
   idempotencyKey: true,
 }
 const COMPARE = 'compare versions in "comparisons"'
-export const notInTransactions: Misplaced = {
+const notInTransactions: Misplaced = {
   holding: HOLDING,
   compare: { meant: 'comparisons' },
   conditions: { meant: 'comparisons' },
@@ -87,31 +86,41 @@ export const notInCommitOptions: Misplaced = {
   idempotencyKey: 'set it on the transaction, next to "operations"',
 }
 
-export const comparisonNames: Names<Comparison> = { key: true, version: true }
-export const rangeComparisonNames: Names<RangeComparison> = { rows: true, ...boundNames }
-/**
- * The properties allowed in a put operation. They include `version`, so that callers can spread a row that they have
- * read into the operation.
- */
-export const putOperationNames: Names<Extract<Operation, { kind: 'put' }>> & { readonly version: true } = {
+/** The fields of a row or a change that was read. They are data, which callers spread into a comparison or an operation. */
+const rowNames = { key: true, value: true, version: true, exists: true, cursor: true } as const
+const comparisonNames = {
+  ...rowNames,
   kind: true,
-  key: true,
-  value: true,
-  version: true,
-  ...expiry,
+  siblings: true,
+  context: true,
+  ttlMs: true,
+  isLeased: true,
+} as const
+const rangeComparisonNames: Names<RangeComparison> = { rows: true, ...boundNames }
+const operationNames: Readonly<Record<Operation['kind'], object>> = {
+  put: { kind: true, ...rowNames, ...expiry },
+  delete: { kind: true, ...rowNames },
+  append: { kind: true, key: true, value: true, count: true, ...expiry } satisfies Names<Append>,
 }
-export const deleteOperationNames: Names<Extract<Operation, { kind: 'delete' }>> = { kind: true, key: true }
-export const appendOperationNames: Names<Append> = {
-  kind: true,
-  key: true,
-  value: true,
-  count: true,
-  ...expiry,
-}
-export const notInOperations: Misplaced = {
+const notInOperations: Misplaced = {
   ifVersion: 'compare versions in "comparisons" of the commit',
   prefix: { meant: 'key' },
 }
+
+/** Checks the names in a transaction that an application has passed. `validateTransactionShape` checks the rest. */
+export function checkTransactionNames(transaction: object): void {
+  checkNames<object>('a transaction', transaction, transactionNames, notInTransactions)
+  const { comparisons, ranges, operations } = transaction as Transaction
+  for (const each of listed(comparisons)) checkNames<object>('a comparison', each, comparisonNames)
+  for (const each of listed(ranges)) checkNames('a range of the transaction', each, rangeComparisonNames)
+  for (const each of listed(operations)) {
+    const names = operationNames[each?.kind]
+    if (names !== undefined) checkNames<object>('an operation', each, names, notInOperations)
+  }
+}
+
+const listed = <Item>(items: readonly Item[] | undefined): readonly Item[] =>
+  Array.isArray(items) ? items : []
 
 export const claimNames: Names<ClaimRequest> = {
   selections: true,

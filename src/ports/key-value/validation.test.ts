@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
+import { checkedStore } from './checked-store.ts'
 import type { KeyValueStore } from './key-value-store.ts'
 import { ReferenceModel } from './reference/reference-model.ts'
 import { ReferenceStore } from './reference/reference-store.ts'
@@ -12,7 +13,8 @@ const value = utf8('1')
  */
 type Untyped = { readonly [Name in keyof KeyValueStore]: (...given: readonly unknown[]) => Promise<unknown> }
 
-const untyped = (store = new ReferenceStore(new ReferenceModel())) => store as unknown as Untyped
+const untyped = (store = new ReferenceStore(new ReferenceModel())) =>
+  checkedStore(store) as unknown as Untyped
 
 async function rows(range: unknown, options?: unknown): Promise<void> {
   const found = untyped().range(range, options) as unknown as AsyncIterable<unknown>
@@ -25,7 +27,7 @@ describe('a request that could be misread is rejected', () => {
   const cases: readonly [string, (store: Untyped) => unknown, string][] = [
     ['a put with ttl', (store) => store.put(key, value, { ttl: 500 }), 'did you mean "ttlMs"?'],
     ['a put with ttl_ms', (store) => store.put(key, value, { ttl_ms: 500 }), 'did you mean "ttlMs"?'],
-    ['a put with a number', (store) => store.put(key, value, 500), 'the options must be an object; got 500'],
+    ['a put with a number', (store) => store.put(key, value, 500), 'must be an object; got 500'],
     [
       'a put with holding',
       (store) => store.put(key, value, { holding: {} }),
@@ -65,7 +67,7 @@ describe('a request that could be misread is rejected', () => {
     ],
     ['a cursor with timeout', (store) => store.cursor({ timeout: 5 }), 'did you mean "timeoutMs"?'],
     ['a lease with ttl', (store) => store.lease({ ttl: 500 }), 'did you mean "ttlMs"?'],
-    ['a lease of nothing', (store) => store.lease(), 'the options must be an object; got undefined'],
+    ['a lease of nothing', (store) => store.lease(), 'must be an object; got undefined'],
     [
       'an unknown kind',
       (store) => store.commit(put({ kind: 'set' })),
@@ -144,16 +146,20 @@ test('an undefined option counts as omitted, unless it makes the write condition
   expect(await store.get(key)).toMatchObject({ exists: false })
 })
 
-test('rows, changes and options may be passed back with their extra properties', async () => {
-  const store = new ReferenceStore(new ReferenceModel())
+test('rows and changes may be passed back with their extra properties', async () => {
+  const store = checkedStore(new ReferenceStore(new ReferenceModel()))
   const cursor = await store.cursor()
   await store.put(key, value)
   const [row] = await Array.fromAsync(store.range({ from: key }))
   const watch = store.watch({ from: key }, { from: cursor })
   const { value: change } = await watch[Symbol.asyncIterator]().next()
-  const mine = { retries: 3, name: 'x', signal: undefined, timeoutMs: undefined }
-  await store.commit({ operations: [{ kind: 'put', ...row! }], comparisons: [row!], ...mine }, mine)
+  await store.commit({ operations: [{ kind: 'put', ...row! }], comparisons: [row!] })
   await store.commit({ operations: [change!] })
-  await store.put(key, value, mine)
-  await store.get(key, { ...mine, consistency: undefined as never })
+})
+
+test('an engine accepts the options that a block forwards with its own', async () => {
+  const store = new ReferenceStore(new ReferenceModel())
+  const options = { timeoutMs: 1_000, allowPartial: true }
+  await store.put(key, value, options)
+  expect(await store.get(key, options)).toMatchObject({ exists: true })
 })

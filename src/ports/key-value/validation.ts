@@ -1,6 +1,5 @@
-import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseDryRun } from '../../foundation/refuse-dry-run.ts'
 import { described } from '../../foundation/text/described.ts'
 import { COPIES_MAX } from '../cluster/primary-settings.ts'
 import type { ClaimRequest, ClaimSource } from './claim.ts'
@@ -34,37 +33,13 @@ import {
   limits,
   refuseArgument,
 } from './limits.ts'
-import {
-  appendOperationNames,
-  boundNames,
-  callNames,
-  claimNames,
-  claimSourceNames,
-  comparisonNames,
-  deleteOperationNames,
-  leaseNames,
-  notInClaims,
-  notInCommitOptions,
-  notInOperations,
-  notInTransactions,
-  notInWatches,
-  notInWrites,
-  putNames,
-  putOperationNames,
-  rangeComparisonNames,
-  rangeNames,
-  readNames,
-  selectionNames,
-  sessionNames,
-  transactionNames,
-  watchNames,
-  writeNames,
-} from './names.ts'
+import { claimNames, claimSourceNames, notInClaims, selectionNames } from './names.ts'
 import { writesOf } from './read-session.ts'
 
 /**
  * Every engine calls the `validate…` functions before it sends a request, so that all engines reject the same arguments
- * with the same message, the code `invalid` and the outcome `failed`.
+ * with the same message, the code `invalid` and the outcome `failed`. They check the values of options, but not their
+ * names: the public call has done that, and may forward options of its own.
  *
  * ```ts
  * validateKey(key)
@@ -89,12 +64,12 @@ export function validateValue(value: Uint8Array): void {
 }
 
 export function validateCallOptions(options: CallOptions | undefined): void {
-  if (options !== undefined) checkCall(options, callNames)
+  if (options !== undefined) checkCall(options)
 }
 
 export function validateReadOptions(options: ReadOptions | undefined): void {
   if (options === undefined) return
-  checkCall(options, readNames)
+  checkCall(options)
   checkRead(options)
 }
 
@@ -104,8 +79,7 @@ export function validateReadOptions(options: ReadOptions | undefined): void {
  */
 export function validateWriteOptions(options: WriteOptions | undefined, acknowledges = false): void {
   if (options === undefined) return
-  refuseDryRun('a write', options)
-  checkWrite(options, writeNames)
+  checkWrite(options)
   checkReplicationOptions(options, acknowledges)
 }
 
@@ -116,7 +90,7 @@ export function validatePutOptions(
   acknowledges = false,
 ): void {
   if (options === undefined) return
-  checkWrite(options, putNames)
+  checkWrite(options)
   checkReplicationOptions(options, acknowledges)
   checkExpiry(options, isOwn)
 }
@@ -142,7 +116,7 @@ function checkReplicationOptions({ acknowledge, replaces }: WriteOptions, isSupp
 
 export function validateCommitOptions(options: SessionOptions | undefined): void {
   if (options === undefined) return
-  checkCall(options, sessionNames, notInCommitOptions)
+  checkCall(options)
   writesOf(options.session)
 }
 
@@ -188,36 +162,18 @@ export function validateTransaction(transaction: Transaction, isOwn: (lease: Lea
  * they have encoded their keys as bytes.
  */
 export function validateTransactionShape(transaction: TransactionShape): void {
-  checkNames('a transaction', transaction, transactionNames, notInTransactions)
   const { comparisons, ranges, operations } = transaction
   checkList('operations', operations, "[{ kind: 'delete', key }]")
-  if (comparisons !== undefined) {
-    checkList('comparisons', comparisons, '[{ key, version }]')
-    for (const comparison of comparisons) checkNames('a comparison', comparison, comparisonNames)
-  }
+  if (comparisons !== undefined) checkList('comparisons', comparisons, '[{ key, version }]')
   if (ranges !== undefined) {
     checkList('ranges', ranges, '[{ from, to, rows: [{ key, version }] }]')
-    for (const range of ranges) {
-      checkNames('a range of the transaction', range, rangeComparisonNames)
-      checkList('rows', range.rows, '[{ key, version }]')
-    }
+    for (const range of ranges) checkList('rows', range?.rows, '[{ key, version }]')
   }
   let ordinal = 0
   for (const operation of operations) {
     ordinal++
-    switch (operation?.kind) {
-      case 'put':
-        checkNames('an operation', operation, putOperationNames, notInOperations)
-        break
-      case 'delete':
-        checkNames('an operation', operation, deleteOperationNames, notInOperations)
-        break
-      case 'append':
-        checkNames('an operation', operation, appendOperationNames, notInOperations)
-        break
-      default:
-        refuseOperation(operation, ordinal)
-    }
+    const kind = operation?.kind
+    if (kind !== 'put' && kind !== 'delete' && kind !== 'append') refuseOperation(operation, ordinal)
   }
 }
 
@@ -234,7 +190,6 @@ export function validateClaim(request: ClaimRequest, options: CallOptions | unde
   checkList('comparisons', comparisons, '[{ key, version }]', 'the claim')
   checkClaimLimit(comparisons.length, 'comparisons', limits.claimComparisonsMax)
   for (const comparison of comparisons) {
-    checkNames('a comparison', comparison, comparisonNames)
     validateKey(comparison.key)
     checkVersion(comparison.version)
   }
@@ -285,7 +240,7 @@ function checkClaimLimit(count: number, what: string, countMax: number): void {
 export function validateRange(range: KeyRange, options: RangeOptions | undefined): void {
   checkBounds(range)
   if (options === undefined) return
-  checkCall(options, rangeNames)
+  checkCall(options)
   checkRead(options)
   checkPositive('limit', options.limit)
   checkPositive('pageSize', options.pageSize)
@@ -305,14 +260,13 @@ export function validateRange(range: KeyRange, options: RangeOptions | undefined
 export function validateWatch(range: KeyRange, options: WatchOptions | undefined): void {
   checkBounds(range)
   if (options === undefined) return
-  checkNames('the options', options, watchNames, notInWatches)
   checkSignal(options.signal)
   const { from } = options
   if (from !== undefined && typeof from !== 'string') refuseCursor(from)
 }
 
 export function validateLeaseOptions(options: LeaseOptions): void {
-  checkCall(options, leaseNames)
+  checkCall(options)
   checkTtl(options.ttlMs)
 }
 
@@ -323,27 +277,20 @@ export function refuseCursor(cursor: Cursor): never {
 /** Unlike other calls, `close` accepts a timeout of 0. */
 export function validateCloseOptions(options: { readonly timeoutMs?: number } | undefined): void {
   if (options === undefined) return
-  checkNames('the options of close', options, { timeoutMs: true })
   const { timeoutMs } = options
   if (timeoutMs === undefined || (typeof timeoutMs === 'number' && timeoutMs >= 0)) return
   refuseArgument(`timeoutMs is ${described(timeoutMs)}`, 'use a number of milliseconds')
 }
 
-function checkCall<Options extends CallOptions>(
-  options: Options,
-  names: Names<Options>,
-  misplaced?: Misplaced,
-): void {
-  checkNames('the options', options, names, misplaced)
-  const { timeoutMs, signal } = options
+function checkCall({ timeoutMs, signal }: CallOptions): void {
   if (timeoutMs !== undefined && !(Number.isFinite(timeoutMs) && timeoutMs > 0)) {
     refuseArgument(`timeoutMs is ${described(timeoutMs)}`, 'use a number of milliseconds above 0')
   }
   checkSignal(signal)
 }
 
-function checkWrite<Options extends WriteOptions>(options: Options, names: Names<Options>): void {
-  checkCall(options, names, notInWrites)
+function checkWrite(options: WriteOptions): void {
+  checkCall(options)
   writesOf(options.session)
   if (options.ifVersion !== undefined) checkVersion(options.ifVersion)
   if (options.idempotencyKey !== undefined) checkGivenIdempotencyKey(options.idempotencyKey)
@@ -401,7 +348,6 @@ function checkExpiry({ ttlMs, lease }: Expiry, isOwn: (lease: Lease) => boolean)
 }
 
 function checkBounds(range: KeyRange): void {
-  checkNames('the range', range, boundNames)
   checkBound('from', range.from)
   if (range.to !== undefined) checkBound('to', range.to)
 }

@@ -53,38 +53,17 @@ const calls: Record<string, (dure: Dure, options: never) => unknown> = {
 }
 
 test.for(Object.entries(calls))(
-  '%s refuses a filter that it lacks, but no other option',
+  '%s refuses a filter that it lacks, and deletes nothing',
   async ([, call]) => {
     await using dure = await setUp()
     await expect(async () => call(dure, { status: 'failed' } as never)).rejects.toMatchObject({
       code: 'invalid',
-      message: expect.stringContaining('has no option "status", so nothing was deleted'),
+      message: expect.stringContaining('unknown property "status"'),
     })
     expect(await dure.queue('q').count()).toMatchObject({ failed: 3 })
-    const { signal } = new AbortController()
-    await call(dure, {
-      signal,
-      timeoutMs: 5_000,
-      consistency: 'strong',
-      status: undefined,
-      requestId: 'r-1',
-      dryRun: false,
-    } as never)
+    await call(dure, { status: undefined } as never)
   },
 )
-
-test.for([
-  ['deadLetter.discard', { after: 'a', limit: 10 }],
-  ['blobs.delete', { prefix: 'run/', ttlMs: 1_000, metadata: {} }],
-  ['blobs.collect', { prefix: 'run/', keepLast: 1 }],
-  ['schedules.delete', { overlap: 'skip', prefix: 'a' }],
-  ['limiter.reset', { cost: 2 }],
-  ['cache.delete', { ttlMs: 1_000, tags: ['a'] }],
-  ['cache.clear', { ttlMs: 1_000 }],
-] as const)('%s accepts the options of a related call', async ([call, options]) => {
-  await using dure = await setUp()
-  await calls[call]!(dure, options as never)
-})
 
 test.for([
   ['queue.discardDeadLetters', { olderThan: DAY_MS }, 'did you mean "olderThanMs"?'],
@@ -108,7 +87,7 @@ test.for(['status', 'endedBefore', 'failedOnly', 'dryRun'])(
     for (const block of [dure.queue('q'), dure.saga('s', async () => {})])
       await expect(block.purge({ key: 'a', [name]: true })).rejects.toMatchObject({
         code: 'invalid',
-        message: expect.stringContaining(`has no option "${name}", so nothing was deleted`),
+        message: expect.stringContaining(`unknown property "${name}"`),
       })
   },
 )
@@ -123,17 +102,4 @@ test('discardDeadLetters with olderThanMs leaves the younger dead letters', asyn
   expect(await queue.discardDeadLetters({ olderThanMs: 60_000 })).toBe(3)
   expect(await first(queue.deadLetters())).toMatchObject({ data: 'young' })
   expect(await queue.discardDeadLetters({ olderThanMs: 0 })).toBe(1)
-})
-
-test('a call that deletes takes a lock for its signal', async () => {
-  await using dure = await setUp()
-  await dure.queue('other').add(1)
-  expect(await dure.lock('cleanup', (lock) => dure.queue('other').clear(lock))).toBe(1)
-})
-
-test('a call that deletes everything warns of an option that it ignores', async () => {
-  const warnings: string[] = []
-  await using dure = await testDure({ logger: { warn: (_, message) => warnings.push(message), error() {} } })
-  await dure.clearKeyspace('k', { tenant: 'acme' } as never)
-  expect(warnings).toEqual([expect.stringContaining('dure.clearKeyspace ignores the option "tenant"')])
 })

@@ -46,9 +46,3 @@ test.for(Object.entries(calls))('%s has no dry run, and refuses the option', asy
   const message = expect.stringContaining('"dryRun"')
   await expect(async () => call(dure)).rejects.toMatchObject({ code: 'invalid', message })
 })
-
-test('a call without a dry run accepts dryRun: false', async () => {
-  await using dure = await testDure()
-  await dure.keyspace('k').put('a', 1)
-  expect(await dure.keyspace('k').delete('a', { dryRun: false } as never)).toMatchObject({ existed: true })
-})

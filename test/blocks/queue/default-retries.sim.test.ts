@@ -96,10 +96,9 @@ test('an outage of 500 jobs logs 20 failures a minute, counts the others, and re
 })
 
 test('outageMs is refused with advice', async () => {
-  const { dure, logged } = await start()
+  const { dure } = await start()
   await expect(dure.queue('mails').work(() => {}, { outageMs: 0 } as never)).rejects.toMatchObject({
     code: 'invalid',
     message: expect.stringContaining('retried for 23 hours'),
   })
-  expect(logged('unknown-option')).toEqual([])
 })

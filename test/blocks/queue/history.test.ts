@@ -73,15 +73,13 @@ test('a job that is cancelled while it runs keeps its start, and a worker with k
 })
 
 test('a queue without history writes no record, and says that it cannot sort or count', async () => {
-  const logger = recordingLogger()
-  await using dure = await open(logger)
+  await using dure = await open()
   const queue = dure.queue<string>('q')
   await queue.work(() => {})
   await (await queue.add('a')).result()
   expect(await kindsOf(dure, 'q')).toEqual(['end'])
-  expect(await newest(queue)).toMatchObject([{ state: 'done' }])
-  await newest(queue, { state: 'waiting' })
-  expect(logger.entries.filter(({ option }) => option === 'newestFirst')).toHaveLength(2)
+  await expect(newest(queue)).rejects.toThrow('newestFirst needs a history')
+  await expect(newest(queue, { state: 'waiting' })).rejects.toThrow('only the jobs that have ended')
   await expect(queue.countEnded()).rejects.toThrow('keeps no history')
 })
 
@@ -247,7 +245,6 @@ test('the job of a schedule has a record, and runNow is reported apart from the 
   await queue.schedules.put(id, when, data, rest)
   await dure.queue('q').get(job.id).cancel()
   expect(await newest(queue)).toMatchObject([{ state: 'cancelled', data: 'data' }])
-  expect(logger.events()).not.toContain('unknown-option')
 })
 
 test('add returns the id inside a transaction only on request, and only if the commit cannot change it', async () => {

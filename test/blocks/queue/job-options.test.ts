@@ -130,10 +130,10 @@ test('a job without data gives its handler undefined, and a schema may refuse it
   )
 })
 
-test('add(name, data), the order of BullMQ, gets a warning that shows the right call', async () => {
-  const { dure, logged } = await start()
-  await dure.queue('tasks').add('resize', { path: '/a' } as object)
-  expect(logged('unknown-option')[0]!.message).toContain('call add(data, { name })')
+test('add(name, data), the order of BullMQ, is refused with the right call', async () => {
+  const { dure } = await start()
+  const adding = dure.queue('tasks').add('resize', { path: '/a' } as object)
+  await expect(adding).rejects.toThrow('call add(data, { name })')
 })
 
 test('a handler sees when its job was added', async () => {

@@ -101,10 +101,9 @@ test('data that is not JSON is dead-lettered at once, and data that the schema r
 })
 
 test('outageMs is refused with advice', async () => {
-  const { dure, logged } = await start()
+  const { dure } = await start()
   const subscribing = dure.topic('orders').subscribe('bank', () => {}, { outageMs: 0 } as never)
   await expect(subscribing).rejects.toThrow('no circuit breaker')
-  expect(logged('unknown-option')).toEqual([])
 })
 
 test('after an hour, other keys use the place of a hung handler, which keeps its key and its result', async () => {

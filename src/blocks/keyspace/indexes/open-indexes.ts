@@ -1,9 +1,10 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { refuseFilters } from '../../core/refuse-filters.ts'
 import { dropIndex } from './build.ts'
 import { IndexCall } from './index-call.ts'
 import { type DeclaredIndex, declaredIndexes } from './index-definition.ts'
@@ -45,7 +46,7 @@ export async function dropUndeclaredIndex(
   name: string,
   options: CallOptions = {},
 ): Promise<boolean> {
-  refuseFilters('keyspace.dropIndex', options, { siblings: ['idempotencyKey'] })
+  checkOptions('keyspace.dropIndex', options, callNames)
   validateCallOptions(options)
   if (typeof name !== 'string') refuseArgument(`the name of the index is ${described(name)}`, 'pass a string')
   if (set?.space.declared.has(name)) {

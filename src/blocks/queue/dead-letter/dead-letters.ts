@@ -1,10 +1,9 @@
-import type { Names } from '../../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { checkOptionNames } from '../../core/check-option-names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
 import { runsOf } from '../job-rows.ts'
 import { type DeadLetterMetadata, decodeLetter, pagesOf } from './dead-letter-rows.ts'
@@ -41,7 +40,7 @@ export async function* readDeadLetters<Data>(
   read: (bytes: Uint8Array) => Promise<Data>,
   options: DeadLetterOptions = {},
 ): AsyncGenerator<DeadLetter<Data>> {
-  checkOptionNames(context, options, { call: 'queue.deadLetters', names: listNames })
+  checkOptions('queue.deadLetters', options, listNames)
   const { after, limit, signal, timeoutMs } = options
   if (after !== undefined && typeof after !== 'string')
     refuseArgument(`after is ${described(after)}`, 'pass the id of the last dead letter of the previous page')

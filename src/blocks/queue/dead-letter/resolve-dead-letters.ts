@@ -1,7 +1,6 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
-import type { Names } from '../../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { refuseDryRun } from '../../../foundation/refuse-dry-run.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
@@ -14,9 +13,7 @@ import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { checkOptionNames } from '../../core/check-option-names.ts'
 import { logOf } from '../../core/monitor.ts'
-import { refuseFilters } from '../../core/refuse-filters.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { debounceKey, putStarted } from '../debounce.ts'
 import { isOfEarlierJob } from '../find-job.ts'
@@ -83,13 +80,12 @@ export async function resolveDeadLetters(
 ): Promise<number> {
   const call = `queue.${action}DeadLetters`
   const advice = `select some with queue.deadLetters(), and call ${action}() on each`
-  const rules = {
-    names: action === 'discard' ? discardNames : callNames,
-    misplaced: wholeQueue(call, advice),
-  }
-  if (action === 'discard') refuseFilters(call, options, { ...rules, advice })
-  else refuseDryRun(call, options)
-  checkOptionNames<object>(context, options, { call, ...rules })
+  checkOptions<object>(
+    call,
+    options,
+    action === 'discard' ? discardNames : callNames,
+    wholeQueue(call, advice),
+  )
   const isSelected = olderThan(context, action === 'discard' ? options.olderThanMs : undefined)
   const resolution = { context, queue, action, ...parseOptions(options) }
   let refusals = 0
@@ -174,12 +170,11 @@ export async function resolveDeadLetter(
   action: Action,
   options?: DiscardOptions,
 ): Promise<boolean> {
-  if (action === 'replay') refuseDryRun('deadLetter.replay', options)
-  else
-    refuseFilters('deadLetter.discard', options, {
-      names: { keepKeys: true },
-      siblings: ['after', 'limit'],
-    })
+  checkOptions<object>(
+    `deadLetter.${action}`,
+    options,
+    action === 'replay' ? callNames : { keepKeys: 'boolean', ...callNames },
+  )
   const onRefused = (error: DureError): never => {
     throw error
   }

@@ -1,10 +1,11 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import { offerRevocationsOf } from '../../../ports/key-value/job-offers.ts'
 import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { refuseFilters } from '../../core/refuse-filters.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import { debounceKey } from '../debounce.ts'
@@ -34,11 +35,7 @@ const PAGE = { limit: 1_000, valueBytesMax: 1_024 } as const
 /** Cancels the waiting and delayed jobs in one pass, and returns their number. */
 export async function clearQueue(target: QueueRef, options?: CallOptions): Promise<number> {
   const advice = 'select jobs with queue.list(), and cancel each with queue.get(id).cancel()'
-  refuseFilters('queue.clear', options, {
-    advice,
-    misplaced: wholeQueue('queue.clear', advice),
-    context: target.context,
-  })
+  checkOptions('queue.clear', options, callNames, wholeQueue('queue.clear', advice))
   await offerRevocationsOf(target.context.store).revokeOffer?.(queuePrefix(target.queue), options)
   let count = await clearInBulk(target, REASON, options)
   for (const kind of ['job', 'group', 'run'] as const) {
@@ -156,7 +153,7 @@ const isSlotOfJob = (key: Uint8Array): boolean => new RegExp(`\0${Section.slots}
  */
 export async function removeQueue({ context, queue }: QueueRef, options?: CallOptions): Promise<void> {
   const advice = 'to remove one job, call queue.get(id).cancel()'
-  refuseFilters('queue.remove', options, { advice, misplaced: wholeQueue('queue.remove', advice), context })
+  checkOptions('queue.remove', options, callNames, wholeQueue('queue.remove', advice))
   const refuse = async (): Promise<never> => {
     const { waiting, delayed, running } = await countJobs(context, queue, options)
     return refuseArgument(

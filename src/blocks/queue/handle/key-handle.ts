@@ -1,11 +1,10 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { CallOptions, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
-import type { BlockContext } from '../../core/block-context.ts'
-import { checkOptionNames } from '../../core/check-option-names.ts'
 import { inFlight } from '../../core/monitor.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import type { QueueRef } from '../job-rows.ts'
@@ -65,7 +64,7 @@ export class KeyHandle {
 
   /** Reads the key's limits and its pause, and counts its backlog. */
   async state(options?: CallOptions): Promise<KeyState> {
-    return readKeyState(this.#scope, this.key, checkCall(this.#scope.context, 'key.state', options))
+    return readKeyState(this.#scope, this.key, checkCall('key.state', options))
   }
 
   async #change(
@@ -74,7 +73,7 @@ export class KeyHandle {
     options: CallOptions | undefined,
   ): Promise<void> {
     const { context } = this.#scope
-    const call = checkCall(context, name, options)
+    const call = checkCall(name, options)
     await inFlight(context, name, changeKey(this.#scope, this.key, change, call))
   }
 }
@@ -93,7 +92,7 @@ export async function* listKeys(
   { context, queue }: Pick<KeyScope, 'context' | 'queue'>,
   options?: CallOptions,
 ): AsyncGenerator<KeyControl> {
-  const call = checkCall(context, 'keys', options)
+  const call = checkCall('keys', options)
   for await (const page of readPages(context.store, controlRange(queue), { ...call, limit: PAGE_ROWS }))
     yield* page.map(decodeControl)
 }
@@ -111,8 +110,8 @@ export const keyScopeOf = ({ context, queue }: QueueRef): KeyScope => ({
     ),
 })
 
-export function checkCall(context: BlockContext, call: string, options: CallOptions = {}): CallOptions {
-  checkOptionNames(context, options, { call, names: callNames })
+export function checkCall(call: string, options: CallOptions = {}): CallOptions {
+  checkOptions(call, options, callNames)
   const { signal, timeoutMs } = options
   validateCallOptions({ signal, timeoutMs })
   return { signal, timeoutMs }

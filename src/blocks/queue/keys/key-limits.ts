@@ -58,9 +58,6 @@ export function checkKeyOptions<Data>({ key, perKey }: KeyOptions<Data>): KeyOpt
 /** Validates limits, and returns a copy. `what` names them in errors. */
 export function checkPerKey(what: string, perKey: PerKey): PerKey {
   checkNames(what, perKey, perKeyNames)
-  const unknown = Object.keys(perKey).find((name) => !Object.hasOwn(perKeyNames, name))
-  if (unknown !== undefined)
-    refuseArgument(`${what} has no option ${JSON.stringify(unknown)}`, 'use "concurrency" and "perSecond"')
   const { concurrency, perSecond } = perKey
   if (
     concurrency !== undefined &&

@@ -14,7 +14,7 @@ import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storag
 import { withChild } from '../storage/step-transitions.ts'
 import { abandon, isAbandoned } from './abandon.ts'
 import { failIfKindChanged } from './changed-kind.ts'
-import { checkChild, compensationOf } from './check-steps.ts'
+import { checkChild, compensationOf, failIfRefused } from './check-steps.ts'
 import { expectReplies, keptInboxFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
 import { awaitMessage } from './receive-step.ts'
 
@@ -27,7 +27,8 @@ export function callChild<Input, Result>(
   options: ChildOptions = {},
 ): Promise<Result> {
   return scheduler.track(name, async (call) => {
-    if (!scheduler.journal.steps.has(name)) checkChild(scheduler.context, options)
+    if (!scheduler.journal.steps.has(name) && failIfRefused(scheduler, call, () => checkChild(options)))
+      return never()
     call.ifAbandoned = options?.ifAbandoned
     const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
     // New code may call another saga under this step's name, so the journal says which child to compensate.

@@ -11,7 +11,7 @@ import { putReply, replyKey } from '../storage/replies.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { asEnded, withMessageDropped } from '../storage/step-transitions.ts'
 import { logDropped, replyStepOf, type Turn } from '../storage/taken-messages.ts'
-import { checkMessages } from './check-steps.ts'
+import { checkMessages, checkMessagesNames, failIfRefused } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 import { refuseQuestion } from './refuse-question.ts'
 
@@ -19,6 +19,7 @@ interface Loop {
   readonly names: readonly string[]
   readonly waitMs: number
   readonly schemaOf: (name: string) => StandardSchema<unknown> | undefined
+  readonly check: () => void
 }
 
 /** Implements `steps.messages`. Each turn of the loop is a step, whose record has the message, and never gives it back. */
@@ -28,10 +29,11 @@ export function messagesStep(
   names: readonly string[],
   options: MessagesOptions<Record<string, unknown>> = {},
 ): AsyncIterable<SagaMessage> {
-  checkMessages(scheduler.context, name, names, options)
+  checkMessages(name, names, options)
   const { waitMs = Number.POSITIVE_INFINITY, schemas = {} } = options
   const schemaOf = (each: string) => (Object.hasOwn(schemas, each) ? schemas[each] : undefined)
-  const loop = { names: [...names], waitMs: Math.max(0, waitMs), schemaOf }
+  const check = () => checkMessagesNames(options)
+  const loop = { names: [...names], waitMs: Math.max(0, waitMs), schemaOf, check }
   // The number continues if the function leaves the loop, and iterates again.
   let count = 0
   return {
@@ -63,9 +65,10 @@ export function messagesStep(
 function takeMessage(
   scheduler: StepScheduler,
   step: string,
-  { names, waitMs, schemaOf }: Loop,
+  { names, waitMs, schemaOf, check }: Loop,
 ): Promise<Turn | 'skipped' | undefined> {
   return scheduler.track(step, async (call) => {
+    if (!scheduler.journal.steps.has(step) && failIfRefused(scheduler, call, check)) return never()
     call.isTurn = true
     const existing = scheduler.register(call)
     let end = existing?.end

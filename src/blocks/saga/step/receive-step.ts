@@ -3,13 +3,14 @@ import { logOf } from '../../core/monitor.ts'
 import { decode } from '../attempt/step-result.ts'
 import type { EventTime } from '../execution/agenda.ts'
 import { type PendingCall, withOuter } from '../execution/call-frame.ts'
+import { never } from '../execution/in-flight.ts'
 import type { Delivery } from '../execution/mailbox.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
 import type { ReceiveOptions } from '../steps.ts'
 import { endMessage, type Message as StoredMessage } from '../storage/inbox.ts'
 import { NEVER, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { asEnded, asReceived, type Receipt, withoutWait, withRefusal } from '../storage/step-transitions.ts'
-import { checkReceive } from './check-steps.ts'
+import { checkReceive, checkReceiveNames, failIfRefused } from './check-steps.ts'
 
 /** Implements `steps.receive`. */
 export function receiveStep<Message>(
@@ -19,7 +20,10 @@ export function receiveStep<Message>(
 ): Promise<Message> {
   const { schema, waitMs = Number.POSITIVE_INFINITY, sentAs = name } = { ...options }
   return scheduler.track(name, async (call) => {
-    if (!scheduler.journal.steps.has(name)) checkReceive(scheduler.context, options)
+    if (!scheduler.journal.steps.has(name)) {
+      if (failIfRefused(scheduler, call, () => checkReceiveNames(options))) return never()
+      checkReceive(options)
+    }
     const existing = scheduler.register(call)
     if (existing?.end !== undefined) return scheduler.result(call, existing, schema)
     const untilMs = scheduler.mailbox.deadline([sentAs], Math.max(0, waitMs))

@@ -1,5 +1,5 @@
 import { compareBytes, text } from '../../../foundation/bytes.ts'
-import type { Names } from '../../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -8,11 +8,9 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { combineInCallOrder, inCallOrder } from '../../core/call-order.ts'
-import { checkOptionNames } from '../../core/check-option-names.ts'
 import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/orm-adapters/open-transaction.ts'
-import { refuseFilters } from '../../core/refuse-filters.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
 import { joinAttempt } from '../../transaction/attempt.ts'
@@ -24,7 +22,6 @@ import { backlogOf, jobOf } from './fire-schedules.ts'
 import {
   type PutScheduleOptions,
   parsePutOptions,
-  putNames,
   type ScheduleWriteOptions,
   writeNames,
 } from './put-options.ts'
@@ -136,7 +133,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const { tx, signal, timeoutMs } = options ?? {}
     const call = { signal, timeoutMs }
     const queue = this.#queue
-    const { times, settings } = parsePutOptions(this.#context, when, options)
+    const { times, settings } = parsePutOptions(when, options)
     const jobSettings = parseJobSettings(options)
     validateCallOptions(call)
     const join = this.#joiner(id, tx, call)
@@ -175,10 +172,6 @@ export class StoredSchedules<Data, SchemaInput = never> {
   /** Overload for callers whose `tx` may be undefined. */
   delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
   async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
-    refuseFilters('schedules.delete', options, {
-      names: writeNames,
-      siblings: Object.keys({ ...putNames, ...listNames }),
-    })
     const call = this.#callOf('delete', id, options, writeNames)
     const queue = this.#queue
     const join = this.#joiner(id, options.tx, call)
@@ -193,7 +186,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
    * Lists the schedules in id order. Each page is a separate read, so the caller can iterate as slowly as it needs to.
    */
   async *list(options: ListSchedulesOptions = {}): AsyncGenerator<StoredSchedule<Data>> {
-    checkOptionNames(this.#context, options, { call: 'schedules.list', names: listNames })
+    checkOptions('schedules.list', options, listNames)
     const { prefix = '', after = '', limit = Number.MAX_SAFE_INTEGER, signal, timeoutMs } = options
     for (const [name, value] of Object.entries({ prefix, after }))
       if (typeof value !== 'string') refuseArgument(`${name} is ${described(value)}`, 'use a string')
@@ -409,7 +402,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     names: Names<CallOptions> = callNames,
   ): CallOptions {
     checkScheduleId(id)
-    checkOptionNames(this.#context, options, { call: `schedules.${method}`, names })
+    checkOptions(`schedules.${method}`, options, names)
     const call = { signal: options.signal, timeoutMs: options.timeoutMs }
     validateCallOptions(call)
     return call

@@ -1,4 +1,5 @@
 import { text } from '../../../../foundation/bytes.ts'
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { withKeyBytes } from '../../../../ports/event-log/event-key.ts'
 import { forwardableHeaders } from '../../../../ports/event-log/headers.ts'
 import type {
@@ -7,8 +8,8 @@ import type {
   Operation,
   StoredRow,
 } from '../../../../ports/key-value/key-value-store.ts'
+import { callNames } from '../../../../ports/key-value/names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../../core/dead-letter.ts'
-import { refuseFilters } from '../../../core/refuse-filters.ts'
 import { withVersionOf } from '../../event-store-topic.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './stored-dead-letter.ts'
@@ -105,7 +106,7 @@ export async function toDeadEvent<Data>(
       return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
     async discard(options) {
-      refuseFilters('deadEvent.discard', options, { siblings: ['data', 'after', 'limit', 'keepKeys'] })
+      checkOptions('deadEvent.discard', options, callNames)
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed
     },
   }

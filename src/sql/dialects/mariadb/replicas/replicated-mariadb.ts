@@ -1,7 +1,7 @@
 // biome-ignore lint/suspicious/noTsIgnore: where the types of mysql2 are there, nothing is wrong
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 import type { Pool, PoolOptions } from 'mysql2'
-import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
@@ -71,7 +71,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
       shard,
     }: DatabaseDependencies & { readonly shard?: string },
   ) {
-    checkNamesStrictly('the options of databases', options, names, { ssl: 'move it into pool' })
+    checkNames('the options of databases', options, names, { ssl: 'move it into pool' })
     checkReplicaOptions(options, {
       database: options.kind === 'mysql' ? 'MySQL' : 'MariaDB',
       isAddress: (url) => /^(mariadb|mysql):\/\//.test(url) && URL.canParse(url),

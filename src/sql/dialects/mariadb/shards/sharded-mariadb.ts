@@ -2,9 +2,8 @@
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 
 import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
-import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Names } from '../../../../foundation/check-names.ts'
 import { internal } from '../../../../foundation/internal.ts'
-import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
@@ -73,7 +72,7 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #pools = new Map<number, Pool>()
 
   constructor(options: ShardedMariadbOptions<'mariadb' | 'mysql'>, dependencies: ShardDependencies) {
-    checkNamesStrictly('the options of databases', options, names, {
+    checkNames('the options of databases', options, names, {
       ssl: 'move it into pool',
       primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
@@ -217,7 +216,7 @@ export class ShardedMariadb implements AsyncDisposable {
     tables: ShardTables,
     options: { readonly without?: readonly string[] } = {},
   ): Promise<void> {
-    refuseDryRun('rebalance', options)
+    checkOptions('rebalance', options, { without: 'object' })
     await this.#router.rebalance(tables, options.without ?? [])
   }
 

@@ -4,7 +4,7 @@ import type { Pool, PoolConfig } from 'pg'
 import { isWellFormed } from '../../../../drivers/postgres/postgres-url.ts'
 import { checkPostgresUrl } from '../../../../drivers/postgres/url-parameters.ts'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
-import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
@@ -56,7 +56,7 @@ export class ReplicatedDatabase implements AsyncDisposable {
     options: ReplicatedDatabaseOptions,
     { sessions, loadDriver, reporter, onOpenTransaction, onPinnedRead }: DatabaseDependencies,
   ) {
-    checkNamesStrictly('the options of databases', options, names, { ssl: 'move it into pool' })
+    checkNames('the options of databases', options, names, { ssl: 'move it into pool' })
     checkReplicaOptions(options, {
       database: 'PostgreSQL',
       isAddress: isWellFormed,

@@ -3,10 +3,9 @@
 
 import type { FieldDef, Pool, PoolClient } from 'pg'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
-import { checkNamesStrictly, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
-import { refuseDryRun } from '../../../../foundation/refuse-dry-run.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
@@ -78,7 +77,7 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #pools = new Map<number, Pool>()
 
   constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
-    checkNamesStrictly('the options of databases', options, names, {
+    checkNames('the options of databases', options, names, {
       ssl: 'move it into pool',
       primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
@@ -221,7 +220,7 @@ export class ShardedDatabase implements AsyncDisposable {
     tables: ShardTables,
     options: { readonly without?: readonly string[] } = {},
   ): Promise<void> {
-    refuseDryRun('rebalance', options)
+    checkOptions('rebalance', options, { without: 'object' })
     await this.#router.rebalance(tables, options.without ?? [])
   }
 
