@@ -69,10 +69,9 @@ jobs:
       - uses: actions/download-artifact@v8
         with:
           name: package
-      - run: npm publish ./dure-*.tgz --provenance --access public
-        env:
-          # Only for the first release. With a trusted publisher, npm uses the job's identity.
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - name: Publish as the package's trusted publisher, unless a maintainer has published this version
+        run: |
+          npm view "dure@${GITHUB_REF_NAME#v}" version || npm publish ./dure-*.tgz --provenance --access public
 
   tarball:
     needs: test

@@ -7,5 +7,5 @@ const SHARED_API = Symbol.for('opentelemetry.js.api.1')
 export function apiMismatch(): string | undefined {
   const shared = Reflect.get(globalThis, SHARED_API) as { version: string; trace?: unknown } | undefined
   if (shared?.trace === undefined || shared.trace === trace.getTracerProvider()) return undefined
-  return `Dure's spans are not recorded, because the SDK uses @opentelemetry/api@${shared.version} and Dure has a newer copy: install one version for both, 1.9 or later`
+  return `Dure's spans are not recorded, because the SDK uses @opentelemetry/api@${shared.version} and Dure has a newer copy: install one version for both`
 }

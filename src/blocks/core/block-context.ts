@@ -50,8 +50,8 @@ export interface BlockRuntime extends EventLoopShare, HandlerObserver {
    */
   readonly omitsStacks?: boolean
   /**
-   * The HTTP client for service calls. `timeoutMs` covers the whole exchange, including the body, and causes a
-   * `TimeoutError`.
+   * The HTTP client for service calls. `timeoutMs` covers the whole exchange, including the body. Before the
+   * response has begun, it causes a `TimeoutError`.
    */
   readonly fetch?: (url: string, init: RequestInit, timeoutMs: number) => Promise<Response>
 }

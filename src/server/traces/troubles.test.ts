@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest'
 import { diagnose, errorSpan } from './findings.ts'
-import type { CollectedSpan } from './otlp.ts'
+import { type CollectedSpan, readSpans } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 
 // These tests check for bugs known from other trace collectors that the other tests in this folder do not cover.
@@ -120,4 +120,17 @@ test('traces whose root never comes are shown, within a bound', () => {
   expect(collector.traces.length).toBeGreaterThanOrEqual(18_000)
   expect(collector.traces.length).toBeLessThanOrEqual(20_000)
   expect(collector.traces.length + collector.dropped).toBe(21_000)
+})
+
+test.each(['http.response.status_code', 'http.status_code'])('the status is read from %s', (key) => {
+  const sent = {
+    traceId: hex(1, 32),
+    spanId: hex(1, 16),
+    name: 'GET',
+    startTimeUnixNano: '1',
+    endTimeUnixNano: '2',
+    attributes: [{ key, value: { intValue: 404 } }],
+  }
+  const { spans } = readSpans({ resourceSpans: [{ scopeSpans: [{ spans: [sent] }] }] })
+  expect(spans[0]!.span.details).toEqual({ 'http.response.status_code': '404' })
 })

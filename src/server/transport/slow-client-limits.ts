@@ -5,7 +5,11 @@ import type { Duplex } from 'node:stream'
 export const slowClientLimits = {
   headersTimeout: 10_000,
   requestTimeout: 30_000,
-  keepAliveTimeout: 10_000,
+  // A load balancer answers 502 if the node closes an idle connection first. The longest usual limit is Google Cloud's 600 s.
+  keepAliveTimeout: 620_000,
+  // These TCP probes free the connections of vanished clients sooner.
+  keepAlive: true,
+  keepAliveInitialDelay: 60_000,
   connectionsCheckingInterval: 5_000,
   maxHeaderSize: 16 << 10,
 }

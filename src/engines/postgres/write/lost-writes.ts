@@ -29,8 +29,7 @@ export function versionsToCheck(comparisons: readonly Comparison[] = []): number
 export const isAnyLostSql = (schema: string, versions: string): string =>
   `exists (select from unnest(${versions}) as seen
     where exists (select from ${schema}.timeline where after < seen and seen < until)
-      or seen > (select commits from ${stateSql(schema)})
-        and (select started_at from ${schema}.timeline order by until desc limit 1) <> pg_postmaster_start_time())`
+      or seen > (select commits from ${stateSql(schema)}) and not ${schema}.has_leapt())`
 
 export const lostWriteError = (): DureError =>
   new DureError(
