@@ -2,7 +2,6 @@ import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
-import { recordingLogger } from '../core/testing/recording-logger.ts'
 import type { EventStoreOptions } from './event-store.ts'
 
 interface Payment {
@@ -28,25 +27,32 @@ test('a snapshot from before an upcast is ignored', () =>
     expect((await accounts(dure, { snapshot, upcast }).get('a')).state).toBe(300)
   }))
 
+const renaming = (version?: number) => ({
+  upcast: {
+    'paid@1': (old: object) => ({ ...old, type: 'charged', '@version': version }),
+    'charged@1': toCents,
+  },
+})
+
 test.for([
-  [undefined, 5, 1],
-  [1, 500, 0],
-  [2, 5, 0],
-])(
-  'a renamed event continues with the upcasts of its new type, from version %s',
-  ([version, amount, warnings]) =>
-    inVirtualTime(async ({ start }) => {
-      const logger = { warn: vi.fn(), error: vi.fn() }
-      const store = accounts(start({ logger }).dure, {
-        upcast: {
-          'paid@1': (old) => ({ ...old, type: 'charged', '@version': version }),
-          'charged@1': toCents,
-        },
-      })
-      expect(await store.upcast(paid(5))).toEqual({ type: 'charged', amount })
-      expect(logger.warn).toHaveBeenCalledTimes(warnings!)
-    }),
+  [1, 500],
+  [2, 5],
+])('a renamed event continues with the upcasts of its new type, from version %s', ([version, amount]) =>
+  inVirtualTime(async ({ start }) => {
+    expect(await accounts(start().dure, renaming(version)).upcast(paid(5))).toEqual({
+      type: 'charged',
+      amount,
+    })
+  }),
 )
+
+test('a rename to a type with several versions must state its version', () =>
+  inVirtualTime(async ({ start }) => {
+    await expect(accounts(start().dure, renaming()).upcast(paid(5))).rejects.toMatchObject({
+      code: 'unknown-event',
+      message: expect.stringContaining("set '@version'"),
+    })
+  }))
 
 test('renames that form a cycle are refused', () =>
   inVirtualTime(async ({ start }) => {
@@ -98,24 +104,23 @@ test.for(['topic', 'event store'])(
     }),
 )
 
-test('an async evolve is awaited, and one that returns nothing is reported', () =>
+test('an async evolve is awaited, and one that returns nothing is refused', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    const { dure } = start()
     const evolve = (async (sum: number, { amount }: Payment) => sum + amount) as never
     expect(await accounts(dure, { evolve }).decide('a', () => [paid(1), paid(2)])).toBe(3)
     expect((await accounts(dure, { evolve }).get('a')).state).toBe(3)
     const forgetful = accounts(dure, { evolve: () => undefined as never })
-    expect(await forgetful.get('a')).toEqual({ state: undefined, length: 2 })
-    expect(logger.events()).toEqual(['state-undefined'])
+    await expect(forgetful.get('a')).rejects.toThrow('returned undefined')
+    await expect(forgetful.decide('b', () => [paid(1)])).rejects.toThrow('returned undefined')
+    expect((await accounts(dure).get('b')).length).toBe(0)
   }))
 
-test("publishing to an event store's topic is reported", () =>
+test("publishing to an event store's topic is refused", () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    const { dure } = start()
     await accounts(dure).decide('a', () => [paid(1)])
     const topic = dure.topic<Payment>('accounts')
-    expect(await topic.publish(paid(1))).toEqual({ cursor: '2' })
-    expect(logger.events()).toEqual(['event-without-stream'])
+    await expect(topic.publish(paid(1))).rejects.toThrow('append with decide')
+    await expect(dure.transact((tx) => tx.publish(topic, paid(1)))).rejects.toThrow('append with decide')
   }))

@@ -2,9 +2,7 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
@@ -22,26 +20,19 @@ type Stored = Record<string, unknown>
  * of its upcasts plus one. Older events are upcast when they are read; stored events are never modified.
  */
 export class EventVersions<Event> {
-  readonly #context: BlockContext
   readonly #store: string
   readonly #schema: StandardSchema<Event> | undefined
   readonly #upcasts: Upcasts
   readonly #hasUpcasts: boolean
   readonly #encode: (event: Event) => Uint8Array | Promise<Uint8Array>
 
-  constructor(
-    context: BlockContext,
-    store: string,
-    schema: StandardSchema<Event> | undefined,
-    upcasts: Upcasts = {},
-  ) {
+  constructor(store: string, schema: StandardSchema<Event> | undefined, upcasts: Upcasts = {}) {
     for (const [name, upcast] of Object.entries(upcasts)) {
       if (!/^.+@[1-9]\d*$/.test(name) || typeof upcast !== 'function') {
         const found = `upcast has ${JSON.stringify(name)}: ${described(upcast)}`
         refuseArgument(found, "pass a function for each old version, such as 'added@1': (old) => …")
       }
     }
-    this.#context = context
     this.#store = store
     this.#schema = schema
     this.#upcasts = { ...upcasts }
@@ -114,15 +105,12 @@ export class EventVersions<Event> {
         const { [VERSION]: stated, ...renamed } = event
         event = renamed
         version = stated as number
-      } else if (this.#currentVersionOf(typeOf(event)) > 1) this.#warnOfRename(name, typeOf(event), version)
+      } else if (this.#currentVersionOf(typeOf(event)) > 1) {
+        // The upcasts of the new type may date from before the rename, or from after it.
+        const found = `the upcast ${name} returns an event ${JSON.stringify(typeOf(event))}, which has several versions`
+        throw this.#unknown(type, `${found}: ${RENAME_ADVICE}`)
+      }
     }
-  }
-
-  /** The count of versions continues across a rename. That is wrong if the new type got its upcasts after the rename. */
-  #warnOfRename(upcast: string, type: string, version: number): void {
-    const where = `event store ${this.#store}`
-    const message = `${where}: the upcast ${upcast} returns an event ${type}, which is read as version ${version} and skips the upcast ${type}@1: ${RENAME_ADVICE}`
-    logOf(this.#context).warnOnce({ event: 'upcast-version-assumed', where }, message)
   }
 
   #currentVersionOf(type: string): number {

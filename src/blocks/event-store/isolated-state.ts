@@ -1,5 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
 import { type CopyHidden, copyPlainState, copyState } from './copy-state.ts'
@@ -24,11 +25,6 @@ export class StateIsolator<State> {
   readonly #context: BlockContext
   readonly #where: string
   readonly #initial: IsolatedState<State>
-  /**
-   * Class instances in the initial state that can be neither copied nor recreated with their constructor. There is no
-   * way to get a second such instance, so the states of all streams share them.
-   */
-  readonly #sharedByAll = new Set<object>()
 
   constructor(context: BlockContext, store: string, initial: State) {
     this.#context = context
@@ -36,11 +32,11 @@ export class StateIsolator<State> {
     const factories = new Map<object, () => object>()
     this.#initial = this.#isolate(initial, (instance) => {
       const create = factories.get(instance) ?? factoryOf(instance)
-      if (create === undefined) {
-        this.#sharedByAll.add(instance)
-        this.#warn(instance, 'all streams share the one in `initial`, so it must never be mutated')
-        return instance
-      }
+      if (create === undefined)
+        refuseArgument(
+          `\`initial\` of the ${this.#where} holds ${described(instance)} with mutable private fields, which all streams would share`,
+          ADVICE,
+        )
       const created = create()
       factories.set(created, create)
       return created
@@ -60,7 +56,7 @@ export class StateIsolator<State> {
   isolate(state: State): IsolatedState<State> {
     let isCopyable = true
     const isolated = this.#isolate(state, (instance) => {
-      if (isCopyable) this.#warn(instance, 'every call folds its stream from the first event')
+      if (isCopyable) this.#warn(instance)
       isCopyable = false
       return instance
     })
@@ -73,7 +69,7 @@ export class StateIsolator<State> {
     const shared = new Set<object>()
     const copyHidden: CopyHidden = (instance, isMutable) => {
       if (hasClone(instance)) return instance.clone()
-      const copy = isMutable && !this.#sharedByAll.has(instance) ? copyMutable(instance) : instance
+      const copy = isMutable ? copyMutable(instance) : instance
       if (copy === instance) shared.add(instance)
       return copy
     }
@@ -86,11 +82,11 @@ export class StateIsolator<State> {
     return { take: () => (isIntact() ? copyState(state, copyHidden) : undefined) }
   }
 
-  #warn(instance: object, consequence: string): void {
+  #warn(instance: object): void {
     const where = this.#where
     logOf(this.#context).warnOnce(
       { event: 'state-not-copyable', where },
-      `${where}: the state holds ${described(instance)} with mutable private fields, which cannot be copied; ${consequence}: ${ADVICE}`,
+      `${where}: the state holds ${described(instance)} with mutable private fields, which cannot be copied; every call folds its stream from the first event: ${ADVICE}`,
     )
   }
 }

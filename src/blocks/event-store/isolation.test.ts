@@ -228,7 +228,7 @@ test.for([
   }),
 )
 
-test('an initial instance that cannot be copied is reported, and refused once it was mutated', () =>
+test('an initial instance that cannot be copied is refused', () =>
   inVirtualTime(async ({ start }) => {
     class Counter {
       #count: number
@@ -243,12 +243,8 @@ test('an initial instance that cannot be copied is reported, and refused once it
         return this
       }
     }
-    const logger = recordingLogger()
     const options = { initial: new Counter(5), evolve: (counter: Counter, _: number) => counter.add() }
-    const counters = start({ logger }).dure.eventStore('counters', options)
-    expect(logger.events()).toEqual(['state-not-copyable'])
-    expect((await counters.decide('a', () => [1])).count).toBe(6)
-    await expect(counters.get('b')).rejects.toThrow('give the class a clone() method')
+    expect(() => start().dure.eventStore('counters', options)).toThrow('give the class a clone() method')
   }))
 
 test('the writer folds the stored event, with its defaults and dates', () =>

@@ -1,8 +1,8 @@
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { logOf } from '../core/monitor.ts'
 import { logMalformed } from '../core/rows/parse-row.ts'
 import type { EventVersions } from './event-versions.ts'
 import { type IsolatedState, StateIsolator } from './isolated-state.ts'
@@ -48,7 +48,7 @@ export class StreamReader<State, Event> {
   constructor(context: BlockContext, { initial, ...fold }: Fold<State, Event>) {
     this.#context = context
     this.#fold = fold
-    this.#mayBeUndefined = initial === undefined || initial === null
+    this.#mayBeUndefined = initial === undefined
     this.#isolator = new StateIsolator(context, fold.name, initial)
   }
 
@@ -131,17 +131,15 @@ export class StreamReader<State, Event> {
       : taken.state
   }
 
-  /** Applies one event. A result of `undefined` may be a forgotten `return`, but also the state of a deleted entity. */
+  /** Applies one event. A result of `undefined` is taken for a forgotten `return`, unless it is the initial state. */
   async evolve(state: State, event: Event): Promise<State> {
     const { name, evolve } = this.#fold
     const next = await evolve(state, event)
-    if (next === undefined && !this.#mayBeUndefined) {
-      const where = `event store ${name}`
-      logOf(this.#context).warnOnce(
-        { event: 'state-undefined', where },
-        `${where}: evolve returned undefined, which is now the state: return the state for every event, also after mutating it, or null for no state`,
+    if (next === undefined && !this.#mayBeUndefined)
+      refuseArgument(
+        `evolve of the event store ${name} returned undefined`,
+        'return the state for every event, also after mutating it, or null for no state',
       )
-    }
     return next
   }
 

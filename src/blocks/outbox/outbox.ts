@@ -45,8 +45,6 @@ export class Outbox {
       read: (topic, options) =>
         log.read(topic, {
           ...options,
-          onRounded: ({ id }) => this.#warnOfRounding(topic, id),
-          onBinaryKey: ({ id }) => this.#warnOfBinaryKey(topic, id),
           onStall: (description) =>
             logOf(context).warn({ event: 'events-withheld', where: `topic ${topic}` }, description),
         }),
@@ -91,22 +89,6 @@ export class Outbox {
       await Promise.all([...this.#topics].map((topic) => this.#drain(topic, deadline.signal)))
     await relay.close(deadline.signal)
     for (const timer of timers) timer.cancel()
-  }
-
-  #warnOfBinaryKey(topic: string, id: string): void {
-    const where = `topic ${topic}`
-    logOf(this.#context).warnOnce(
-      { event: 'key-not-utf8', where, id },
-      `${where}: the key of event ${id} is not UTF-8, so different keys can have the same event.key: use event.keyBytes`,
-      `binary key ${topic}`,
-    )
-  }
-
-  #warnOfRounding(topic: string, id: string): void {
-    const where = `topic ${topic}`
-    const advice = "pass largeIntegers: 'string' to kafka(), or 'number' to accept this"
-    const message = `${where}: event ${id} has an integer that a JavaScript number may round: ${advice}`
-    logOf(this.#context).warnOnce({ event: 'integer-rounded', where, id }, message, `rounded ${topic}`)
   }
 
   async #drain(topic: string, signal: AbortSignal): Promise<void> {

@@ -64,17 +64,32 @@ test('retention waits for a projection that is stuck on its first event, until i
   expect(await payments.trim({ upTo: '4' })).toBe(1)
 })
 
-test('on a trimmed log, the first build warns and a rebuild needs consent', async () => {
-  const { logger, payments, pay, deploy, total } = await setUp()
+test('on a trimmed log, the first build and a rebuild need consent', async () => {
+  const { payments, pay, deploy, total } = await setUp()
   await pay(4)
   await payments.trim({ upTo: '1' })
-  await deploy(1)
-  expect(logger.events()).toEqual(['projection-incomplete'])
+  expect(await deploy(1)).toMatchObject({ state: 'failed', error: expect.stringContaining('allowTrimmed') })
+  await expect(total()).rejects.toMatchObject({ code: 'unavailable' })
+  await deploy(1, { allowTrimmed: true })
   await payments.trim({ upTo: '3' })
   expect((await deploy(2)).error).toContain('allowTrimmed')
   expect(await total()).toBe(3)
   await deploy(2, { allowTrimmed: true })
   expect(await total()).toBe(1)
+})
+
+test('new code cannot read the rows of an older version, and can as soon as its own is live', async () => {
+  const { dure, pay, deploy, total, totals } = await setUp()
+  await pay(4)
+  await deploy(1)
+  const next = totals(2)
+  const refused = { code: 'unavailable', retryable: true }
+  await expect(next.get('all')).rejects.toMatchObject(refused)
+  await expect(Array.fromAsync(next.list())).rejects.toMatchObject(refused)
+  expect(await total()).toBe(4)
+  await totals(2).run()
+  await dure.advance(500)
+  expect((await next.get('all')).value).toBe(4)
 })
 
 /** Applies the first batch of 50 events, and then fails. */
@@ -83,15 +98,16 @@ function firstBatchOnly() {
   return { before: () => ++calls > 50 && Promise.reject(new Error('down')) }
 }
 
-test('a build that a trim overtakes starts again without its rows, and a rebuild only with consent', async () => {
+test('a build that a trim overtakes starts again without its rows, and only with consent', async () => {
   const { dure, logger, pay, deploy, total } = await setUp()
   await pay(200)
   await deploy(1, firstBatchOnly())
   expect((await dure.keyspace('totals-v1').get('all')).value).toBe(50)
   await dure[internal].log.trim('payments', [70])
-  await deploy(1)
+  expect((await deploy(1)).error).toContain('allowTrimmed')
+  await deploy(1, { allowTrimmed: true })
   expect(await total()).toBe(130)
-  expect(logger.events()).toEqual(expect.arrayContaining(['projection-incomplete', 'projection-restarted']))
+  expect(logger.events()).toContain('projection-restarted')
   await deploy(2, firstBatchOnly())
   await dure[internal].log.trim('payments', [190])
   expect((await deploy(2)).error).toContain('allowTrimmed')
@@ -107,7 +123,7 @@ test('a live version keeps its rows if it has lost events', async () => {
   await dure[internal].log.trim('payments', [6])
   expect((await deploy(1, { allowTrimmed: true })).error).toContain('raise the version to 2')
   // A promotion can commit just after the leader has read the live version.
-  await using _running = await totals(1).run()
+  await using _running = await totals(1, { allowTrimmed: true }).run()
   await dure.advance(MINUTE_MS)
   using _stale = vi.spyOn(StoreTarget.prototype, 'live').mockResolvedValueOnce(undefined)
   using discard = vi.spyOn(StoreTarget.prototype, 'discard')
@@ -120,7 +136,7 @@ test('a rebuild needs no consent if the live version lacks the same events', asy
   const { payments, pay, deploy, totals } = await setUp()
   await pay(2)
   await payments.trim({ upTo: '1' })
-  await deploy(1)
+  await deploy(1, { allowTrimmed: true })
   await deploy(2)
   await totals(2).upTo('2', { waitMs: 1 })
 })
@@ -196,9 +212,8 @@ test('topic.trim warns on an event store without a projection, and refuses one w
     1,
     ['event-store-trimmed'],
   ])
-  await dure.projection('sizes', { from: carts, version: 1, handle() {} }).run()
+  await dure.projection('sizes', { from: carts, version: 1, allowTrimmed: true, handle() {} }).run()
   await dure.advance(5_000)
-  expect(logger.events()).toEqual(['event-store-trimmed', 'projection-incomplete'])
   await expect(dure.topic('carts').trim({ upTo: '2' })).rejects.toMatchObject({
     code: 'invalid',
     message: expect.stringContaining("the event store's own trim"),

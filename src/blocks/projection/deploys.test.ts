@@ -34,7 +34,7 @@ const same = (event: object): object => event
 const workerOf = async (dure: Dure) =>
   (await dure.health()).workers.find(({ kind }) => kind === 'projection')!
 
-test('during a rebuild, a read warns once, and health shows it in the leader and on standby', () =>
+test('during a rebuild, new code cannot read, and health shows it in the leader and on standby', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const deploy = async (version: number) => {
       const warnings: string[] = []
@@ -53,9 +53,8 @@ test('during a rebuild, a read warns once, and health shows it in the leader and
     for (let i = 0; i < 5; i++) await old.from.publish(i)
     await old.totals.upTo('end')
     const [leader, standby] = [await deploy(2), await deploy(2)]
-    expect([await old.read(), await leader.read(), await leader.read()]).toEqual([1, 1, 1])
-    expect(old.warnings).toEqual([])
-    expect(leader.warnings).toEqual([expect.stringMatching(/rows of version 1: await upTo\('end'\)/)])
+    expect([await old.read(), old.warnings]).toEqual([1, []])
+    await expect(leader.read()).rejects.toThrow("await upTo('end')")
     for (const { dure } of [leader, standby])
       expect(await workerOf(dure)).toMatchObject({
         state: 'running',

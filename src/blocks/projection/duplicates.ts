@@ -1,5 +1,4 @@
 import { checksum } from '../../foundation/checksum.ts'
-import { exactKeyOf } from '../../ports/event-log/event-key.ts'
 import type { EventLog, EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { countBetween, later } from '../../ports/event-log/position.ts'
 
@@ -8,7 +7,7 @@ const WINDOW_EVENTS = 5_000
 
 /** Other producers may reuse an id, so a duplicate must also have the same time, key and data. */
 const fingerprintOf = (event: LogEvent): string =>
-  `${event.timeMs} ${checksum(event.data)} ${event.id} ${exactKeyOf(event)}`
+  `${event.timeMs} ${checksum(event.data)} ${event.id} ${event.key}`
 
 /**
  * Recognizes the events that an external log holds twice, because the outbox relay has repeated a batch. It stores

@@ -1,4 +1,3 @@
-import { exactKeyOf } from '../../ports/event-log/event-key.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 
 /** Keys that are applied too early are at the start of the added partitions, so the first keys are the ones to watch. */
@@ -10,8 +9,7 @@ export class KeyOrder {
 
   /** Records an applied event, and returns whether a newer event of its key was applied from another partition. */
   isOvertaken(event: LogEvent): boolean {
-    const { id, partition, timeMs, isKeyless } = event
-    const key = exactKeyOf(event)
+    const { id, key, partition, timeMs, isKeyless } = event
     // By default, the key of an event is its unique id.
     if (isKeyless || key === id) return false
     const latest = this.#latest.get(key)

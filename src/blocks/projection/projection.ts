@@ -97,8 +97,8 @@ export class Projection<Data, Row> {
   }
 
   /**
-   * Reads a row of the live version. Rejects as `Keyspace.get` does, and with `unavailable` until a version is live.
-   * Warns if that is not the version that this object declares.
+   * Reads a row of the live version. Rejects as `Keyspace.get` does, and with `unavailable` until this version or a
+   * newer one is live. Warns if it reads a newer one.
    */
   async get(key: string, options?: ReadOptions): Promise<Entry<Row>> {
     const read = options && { ...options }
@@ -185,8 +185,8 @@ export class Projection<Data, Row> {
     const nowMs = this.#context.runtime.clock.monotonicMs()
     if (this.#live === undefined || this.#live.untilMs <= nowMs) {
       let version = await this.#target.live()
-      if (version === undefined) {
-        const message = `projection ${this.name} is not built yet: call run() in at least one process`
+      if (version === undefined || version < this.#options.version) {
+        const message = `version ${this.#options.version} of projection ${this.name} is not built yet: call run() in at least one process, and await upTo('end'); \`dure projection list\` shows its state`
         throw new DureError('unavailable', message, { retryable: true })
       }
       // Switch to a new live version only once it has applied the events that `upTo` has waited for, so that reads
@@ -202,10 +202,7 @@ export class Projection<Data, Row> {
   #warnOfVersion(live: number): void {
     const { version } = this.#options
     const where = `projection ${this.name}`
-    const advice =
-      live < version
-        ? "await upTo('end') before the process takes requests"
-        : `replace this process, or after a rollback raise its version to ${live + 1}`
+    const advice = `replace this process, or after a rollback raise its version to ${live + 1}`
     logOf(this.#context).warnOnce(
       { event: 'projection-version-differs', where, version, live },
       `${where}: this process declares version ${version}, but reads the rows of version ${live}: ${advice}`,

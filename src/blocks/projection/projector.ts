@@ -260,15 +260,10 @@ export class Projector<Data, Access> {
     if (countBetween([], start) > 0 && !allowTrimmed) {
       const found = `version ${version} lacks the events before ${positionToText(start)}, which were removed from ${source.name}`
       const advice = 'set allowTrimmed: true if the retained events are enough'
-      if (live !== undefined && live < version) {
-        // The rebuild loses nothing if the version that it replaces has not seen those events either.
-        const { topic, origin = [] } = await target.checkpoint(live)
-        if (topic !== source.name || !isAtLeast(origin, start)) refuseArgument(found, advice)
-      }
-      logOf(this.#context).warnOnce(
-        { event: 'projection-incomplete', where },
-        `${where}: ${found}: ${advice}`,
-      )
+      // A rebuild loses nothing if the version that it replaces has not seen those events either.
+      const replaced = live !== undefined && live < version ? await target.checkpoint(live) : undefined
+      if (replaced?.topic !== source.name || !isAtLeast(replaced.origin ?? [], start))
+        refuseArgument(found, advice)
     }
     if (hasApplied) {
       // Continuing after a gap would give wrong rows, such as one whose deletion was skipped.
@@ -494,6 +489,6 @@ export class Projector<Data, Access> {
       data,
       ...forwardableHeaders(event),
     }
-    return withKeyBytes(decoded, event)
+    return withKeyBytes(decoded)
   }
 }

@@ -30,7 +30,7 @@ export interface ProjectionSource<Data> {
    * see the previous one, and goes live when it has caught up.
    */
   readonly version: number
-  /** Allows a new version to replace the live one although the oldest events of the source have been removed (default false). */
+  /** Allows a version to be built although the oldest events of the source have been removed (default false). */
   readonly allowTrimmed?: boolean | undefined
   /** Called when the projection is stuck on an event that cannot be handled. Events are retried, and never skipped. */
   readonly onTrouble?: OnTrouble

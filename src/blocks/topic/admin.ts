@@ -4,12 +4,11 @@ import { checkEventSize } from '../../ports/event-log/limits.ts'
 import { after, later, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../core/block-context.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
-import { resumeAt, warnOfCursor } from './cursor.ts'
+import { resumeAt } from './cursor.ts'
 import type { PublishedEvent } from './event.ts'
-import { hasProjection, hasStreams, warnOfPublishing } from './event-store-topic.ts'
+import { hasProjection, hasStreams, refusePublishing } from './event-store-topic.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/storage/dead-letters.ts'
 import { type FailingEvent, failingEvents, requestAction } from './group/storage/failing-events.ts'
 import { GroupRows, offsetId, offsetOfKey } from './group/storage/group-rows.ts'
@@ -42,23 +41,20 @@ interface EventPageOptions extends CallOptions {
   readonly from: string
   readonly key?: string | undefined
   readonly limit: number
-  /** Where to log a cursor that does not fit the topic. */
-  readonly context?: BlockContext
 }
 
 /** Reads one page of events with bounded work. Data that is not JSON is returned as a string. */
 export async function readEventPage(
   log: EventLog,
   topic: string,
-  { from, key, limit, context, ...call }: EventPageOptions,
+  { from, key, limit, ...call }: EventPageOptions,
 ): Promise<Page<Omit<PublishedEvent<unknown>, 'keyBytes'>>> {
   const { start, end } = await log.extent(topic, call)
   const latest = later(
     start,
     end.map((offset) => offset - limit),
   )
-  const warn = context && ((message: string): void => warnOfCursor(context, topic, message))
-  let position = from === 'start' ? start : from === 'latest' ? latest : resumeAt(log, from, end, warn)
+  let position = from === 'start' ? start : from === 'latest' ? latest : resumeAt(log, topic, from, end)
   const items: Omit<PublishedEvent<unknown>, 'keyBytes'>[] = []
   let [scanned, sizeBytes] = [0, 0]
   const range = { from: position, isSavedCursor: from !== 'start' && from !== 'latest', to: end }
@@ -176,24 +172,18 @@ export const eventStoreOf = async (
 ): Promise<{ readonly hasProjection: boolean } | undefined> =>
   (await hasStreams(store, topic)) ? { hasProjection: await hasProjection(store, topic) } : undefined
 
-/** Warns if publishing to the topic adds to the events of an event store. */
-export async function warnIfEventStore(
-  context: BlockContext,
+/** Throws `invalid` if publishing to the topic would add to the events of an event store. */
+export async function refuseIfEventStore(
+  store: KeyValueStore,
   log: EventLog,
   topic: string,
   call: CallOptions,
 ): Promise<void> {
-  if (log instanceof StoredEventLog && (await hasStreams(context.store, topic, call)))
-    warnOfPublishing(context, topic)
+  if (log instanceof StoredEventLog && (await hasStreams(store, topic, call))) refusePublishing(topic)
 }
 
 /** Returns the range that a read covers. `from` is `start`, `now` or a cursor. */
-export async function rangeToRead(
-  log: EventLog,
-  topic: string,
-  from: string,
-  warn: (message: string) => void,
-): Promise<LogExtent> {
+export async function rangeToRead(log: EventLog, topic: string, from: string): Promise<LogExtent> {
   const { start, end } = await log.extent(topic)
-  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, from, end, warn), end }
+  return { start: from === 'start' ? start : from === 'now' ? end : resumeAt(log, topic, from, end), end }
 }

@@ -1,14 +1,23 @@
-import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
-import { isAtLeast, positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import { beyondEnd } from '../../ports/event-log/compacted.ts'
+import type { EventLog, EventPlace, LogPosition } from '../../ports/event-log/event-log.ts'
+import { after, isAtLeast, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
-import { logOf } from '../core/monitor.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
+
+/** The cursor of a publish to an external log: the partition, and the offset after the event. */
+const PARTIAL = /^(\d{1,5}):(\d{1,15})$/
+
+/** A publisher does not know how far the other partitions of an external log are, so its cursor has its own form. */
+export const cursorOfPublish = (log: EventLog, place: EventPlace): string =>
+  log instanceof StoredEventLog ? positionToText(after([], place)) : `${place.partition}:${place.offset + 1}`
 
 /** Parses a cursor from the application. Throws `invalid` if it cannot belong to this log. */
 export function parseCursor(log: EventLog, cursor: string): LogPosition {
-  const position = positionFromText(cursor)
-  if (log instanceof StoredEventLog && position.length > 1)
+  const partial = PARTIAL.exec(cursor)
+  const position = partial
+    ? after([], { partition: Number(partial[1]), offset: Number(partial[2]) - 1 })
+    : positionFromText(cursor)
+  if (log instanceof StoredEventLog && (partial || position.length > 1))
     refuseArgument(
       `the cursor ${cursor} is from Kafka, but these events are in the store`,
       'pass a cursor of this topic, or connect to Kafka',
@@ -16,35 +25,18 @@ export function parseCursor(log: EventLog, cursor: string): LogPosition {
   return position
 }
 
-/**
- * Returns where a reader continues, and warns if it would skip or repeat events. Neither is refused, because a correct
- * cursor can look the same: `end` excludes open Kafka transactions, and a reader may have seen only one partition.
- */
-export function resumeAt(
-  log: EventLog,
-  cursor: string,
-  end: LogPosition,
-  warn?: (message: string) => void,
-): LogPosition {
+/** Returns where a reader continues. Throws if it would skip or repeat events. */
+export function resumeAt(log: EventLog, topic: string, cursor: string, end: LogPosition): LogPosition {
   const position = parseCursor(log, cursor)
-  // The end of a stored log is exact, so its `read` refuses a cursor beyond it.
+  // The `read` of a stored log makes this check.
   if (log instanceof StoredEventLog) return position
-  const last = position.length - 1
-  if (!isAtLeast(end, position))
-    warn?.(
-      `the cursor ${cursor} is beyond the end, ${positionToText(end)}, so the events up to it are skipped: if it is from another topic or from before a restore, read from 'start'`,
+  const isPartial = PARTIAL.test(cursor)
+  if (isPartial && Math.max(end.length, position.length) > 1)
+    refuseArgument(
+      `the cursor ${cursor} is from a publish, and covers only one partition of ${topic}`,
+      'continue from the cursor of an event that read has returned, or subscribe a consumer group',
     )
-  else if (
-    position.findIndex((offset) => offset > 0) === last &&
-    end.some((offset, at) => at !== last && offset > 0)
-  )
-    warn?.(
-      `the cursor ${cursor} covers one partition, so the others are read from their first event: continue from a cursor of read, not of publish`,
-    )
+  // Only a published event can be behind an open transaction, and so beyond the end.
+  if (!isPartial && !isAtLeast(end, position)) throw beyondEnd(topic, position)
   return position
-}
-
-export function warnOfCursor(context: BlockContext, topic: string, message: string): void {
-  const where = `topic ${topic}`
-  logOf(context).warnOnce({ event: 'cursor-mismatch', where }, `${where}: ${message}`, `cursor of ${where}`)
 }

@@ -3,7 +3,6 @@ import type { EventLog, LogPosition } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
-import type { BlockContext } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { readDeadLetterData } from '../core/dead-letter.ts'
 import { logOf } from '../core/monitor.ts'
@@ -46,6 +45,10 @@ export async function hasStreams(
   return false
 }
 
+/** Whether this client has declared an event store of this name, or the store has its streams. */
+export const isEventStore = async (store: KeyValueStore, name: string): Promise<boolean> =>
+  reserved.get(store)?.has(name) || hasStreams(store, name)
+
 export async function hasProjection(store: KeyValueStore, topic: string): Promise<boolean> {
   for await (const _ of checkpointsOf(store, topic)) return true
   return false
@@ -67,7 +70,7 @@ export async function trimWithoutProjections(
   if (removed > 0)
     logOf(context).warnOnce(
       { event: 'event-store-trimmed', where },
-      `${where}: a projection that is added to the event store ${topic} will lack the trimmed events: if you intend that, call the event store's own trim`,
+      `${where}: a projection that is added to the event store ${topic} needs allowTrimmed: true, and lacks the trimmed events: if you intend that, call the event store's own trim`,
     )
   return removed
 }
@@ -96,32 +99,28 @@ export async function logOfConsumer({ store, log }: TopicContext, name: string):
   // A poll returns what is ready, so a small first page would cut its batch short.
   const stored = new StoredEventLog(store, {}, PAGE_ROWS_MAX)
   if (log instanceof StoredEventLog) return stored
-  const isEventStore = reserved.get(store)?.has(name) || (await hasStreams(store, name))
-  return isEventStore && isUnused((await log.extent(name)).end) ? stored : log
+  return (await isEventStore(store, name)) && isUnused((await log.extent(name)).end) ? stored : log
 }
 
-/** Warns the reader of an unused external topic if this client has declared an event store of that name. */
-export function warnIfEventsAreStored(context: TopicContext, topic: string, end: LogPosition): void {
-  const { store, log } = context
+/** Refuses the reader of an unused external topic if this client has declared an event store of that name. */
+export function refuseIfEventsAreStored({ store, log }: TopicContext, topic: string, end: LogPosition): void {
   if (log instanceof StoredEventLog || !reserved.get(store)?.has(topic) || !isUnused(end)) return
-  const where = `topic ${topic}`
-  const message = `${where}: the events of the event store ${topic} are not in Kafka: to receive them, call its own subscribe or read`
-  logOf(context).warnOnce({ event: 'topic-split', where }, message)
-}
-
-/** Warns of a publish if this client has declared an event store that uses the topic. */
-export function warnIfReserved(context: TopicContext, topic: string): void {
-  const { store, log } = context
-  if (log instanceof StoredEventLog && reserved.get(store)?.has(topic)) warnOfPublishing(context, topic)
-}
-
-export function warnOfPublishing(context: BlockContext, topic: string): void {
-  const where = `topic ${topic}`
-  logOf(context).warnOnce(
-    { event: 'event-without-stream', where },
-    `${where}: a published event reaches the subscribers and projections of the event store ${topic}, but none of its streams: append with decide, or use a topic with another name`,
+  refuseArgument(
+    `the events of the event store ${topic} are not in Kafka`,
+    'call its own subscribe or read, or use a topic with another name',
   )
 }
+
+/** Refuses a publish if this client has declared an event store that uses the topic. */
+export function refuseIfReserved({ store, log }: TopicContext, topic: string): void {
+  if (log instanceof StoredEventLog && reserved.get(store)?.has(topic)) refusePublishing(topic)
+}
+
+export const refusePublishing = (topic: string): never =>
+  refuseArgument(
+    `the topic ${topic} belongs to an event store, whose streams would lack a published event`,
+    'append with decide, or use a topic with another name',
+  )
 
 /** Gives corrected data the version of the event that it replaces, unless it has its own. Otherwise it is upcast again. */
 export async function withVersionOf(original: Uint8Array, corrected: Uint8Array): Promise<Uint8Array> {

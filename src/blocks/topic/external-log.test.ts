@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { utf8 } from '../../foundation/bytes.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
@@ -11,10 +11,9 @@ import { recordingLogger } from '../core/testing/recording-logger.ts'
 /** A log that other programs also write to, and that compacts. */
 class ExternalLog extends ReferenceEventLog implements AsyncDisposable {
   readonly superseded = new Set<string>()
-  id = 'original'
 
   override async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
-    await options.onLogId?.(this.id)
+    await options.onLogId?.('original')
     for await (const events of super.read(topic, options)) {
       const retained = events.filter(({ id }) => !this.superseded.has(id))
       if (retained.length > 0) yield retained
@@ -147,21 +146,38 @@ test('a truncated dead letter whose event was trimmed returns when it is replaye
     await eventually(async () => seen, ['small'])
   }))
 
-test('a process without the external log is warned when it publishes or starts a group', () =>
-  inVirtualTime(async ({ start, eventually, sleep }) => {
-    await start({ events: new ExternalLog() })
-      .dure.topic('orders')
-      .subscribe('first', () => {})
+test('a process without the external log can neither publish nor start a group, until the topic is moved back', () =>
+  inVirtualTime(async ({ start, sleep, advanceClock }) => {
+    const external = start({ events: new ExternalLog() }).dure.topic('orders')
+    await (await external.subscribe('first', () => {})).close()
     await sleep(1_000)
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    advanceClock(30 * 24 * 3_600_000)
+    const { dure } = start()
+    const orders = dure.topic('orders')
+    const refused = { code: 'invalid', outcome: 'failed', message: expect.stringContaining('is in Kafka') }
     await dure.topic('local').publish(1)
-    await dure.transact((tx) => tx.publish(dure.topic('orders'), 2))
-    await start({ logger }).dure.topic('orders').publish(3)
-    await start({ logger })
-      .dure.topic('orders')
-      .subscribe('group', () => {})
-    await eventually(async () => logger.events(), ['topic-split', 'topic-split', 'topic-split'])
+    await expect(dure.transact((tx) => tx.publish(orders, 2))).rejects.toMatchObject(refused)
+    await Promise.all([3, 4].map((data) => expect(orders.publish(data)).rejects.toMatchObject(refused)))
+    await expect(orders.subscribe('group', () => {})).rejects.toMatchObject(refused)
+    expect(await all(orders.read({ follow: false }))).toEqual([])
+    expect(await orders.forget('first')).toBe(true)
+    await orders.remove()
+    expect(await orders.publish(5)).toEqual({ cursor: '1' })
+  }))
+
+test('a publisher reads the location once a minute, and notices that its topic has moved to the external log', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    const get = vi.spyOn(store, 'get')
+    const orders = dure.topic('orders')
+    await Promise.all([1, 2].map((data) => orders.publish(data)))
+    await orders.publish(3)
+    expect(get.mock.calls.filter(([key]) => text(key).startsWith('+published'))).toHaveLength(1)
+    await start({ events: new ExternalLog() }).dure.topic('orders').publish(4)
+    await sleep(61_000)
+    await orders.publish(5)
+    await sleep(1_000)
+    await expect(orders.publish(6)).rejects.toThrow('is in Kafka')
   }))
 
 test.for(['Kafka', 'the store'])('a group that reads from %s refuses a member with the other log', (home) =>
@@ -170,8 +186,8 @@ test.for(['Kafka', 'the store'])('a group that reads from %s refuses a member wi
       dure.topic('orders'),
     )
     const [own, other] = home === 'Kafka' ? topics : topics.toReversed()
-    await own!.publish('own')
-    await other!.publish('other')
+    // The store goes first, because it refuses a topic that Kafka has used.
+    for (const topic of topics.toReversed()) await topic.publish(topic === own ? 'own' : 'other')
     await (await own!.subscribe('group', () => {})).close()
     await expect(other!.subscribe('group', () => {})).rejects.toThrow(`reads its events from ${home}`)
     await (await own!.subscribe('group', () => {})).close()
@@ -191,19 +207,6 @@ test('a group that began in the store before any event refuses a member with the
     await expect(topic.subscribe('group', () => {})).rejects.toThrow('reads its events from the store')
   }))
 
-test('a group reports once that its topic was recreated', () =>
-  inVirtualTime(async ({ start, sleep }) => {
-    const logger = recordingLogger()
-    for (const id of ['first', 'first', 'second', 'second']) {
-      const events = Object.assign(new ExternalLog(), { id })
-      await using _group = await start({ events, logger })
-        .dure.topic('orders')
-        .subscribe('group', () => {})
-      await sleep(5_000)
-    }
-    expect(logger.events()).toEqual(['topic-replaced'])
-  }))
-
 test('close keeps its timeout while the relay waits for the log, and the event stays in the outbox', () =>
   inVirtualTime(async ({ start, eventually, sleep, runtime }) => {
     const events = new ExternalLog()
@@ -221,16 +224,32 @@ test('close keeps its timeout while the relay waits for the log, and the event s
     await eventually(async () => (await all(topic.read({ follow: false }))).length, 1)
   }))
 
-test('reading from a cursor of publish warns that it covers one partition', () =>
+test('read refuses a cursor of publish that covers one of several partitions, and a projection waits for it', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const topic = start({ events: new ExternalLog({ partitions: 3 }), logger }).dure.topic('numbers')
+    const { dure } = start({ events: new ExternalLog({ partitions: 3 }) })
+    const topic = dure.topic('numbers')
     for (let number = 0; number < 20; number++) await topic.publish(number)
     const read = (from: string) => all(topic.read({ from, follow: false }))
-    await read((await read('start')).at(-1)!.cursor)
-    expect(logger.events()).toEqual([])
-    await read((await topic.publish(20)).cursor)
-    expect(logger.events()).toEqual(['cursor-mismatch'])
+    const last = (await read('start')).at(-1)!
+    const { cursor } = await topic.publish(20)
+    expect(await read(last.cursor)).toMatchObject([{ data: 20 }])
+    await expect(read(cursor)).rejects.toThrow('covers only one partition')
+    const seen = dure.projection('seen', {
+      from: topic,
+      version: 1,
+      handle: ({ data }, view) => view.put(`${data}`, 1),
+    })
+    await seen.run()
+    await seen.upTo(cursor)
+    expect((await seen.get('20')).exists).toBe(true)
+  }))
+
+test('read continues from a cursor of publish if the topic has one partition', () =>
+  inVirtualTime(async ({ start }) => {
+    const topic = start({ events: new ExternalLog({ partitions: 1 }) }).dure.topic('numbers')
+    const { cursor } = await topic.publish(1)
+    await topic.publish(2)
+    expect(await all(topic.read({ from: cursor, follow: false }))).toMatchObject([{ data: 2 }])
   }))
 
 test('a stored topic refuses a cursor of Kafka', () =>
@@ -245,26 +264,23 @@ test('a stored topic refuses a cursor of Kafka', () =>
     )
   }))
 
-test('reading from a cursor beyond the end of an external topic warns', () =>
+test('read refuses a cursor beyond the end of an external topic', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const topic = start({ events: new ExternalLog(), logger }).dure.topic('numbers')
+    const topic = start({ events: new ExternalLog() }).dure.topic('numbers')
     await topic.publish(1)
-    await all(topic.read({ from: '2', follow: false }))
-    expect(logger.events()).toEqual(['cursor-mismatch'])
+    await expect(all(topic.read({ from: '2', follow: false }))).rejects.toMatchObject({ code: 'compacted' })
   }))
 
-test('a remote consumer receives the events of an event store, and a reader of the external topic is warned', () =>
+test('a remote consumer receives the events of an event store, and a reader of the external topic is refused', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ events: new ExternalLog(), logger })
+    const { dure } = start({ events: new ExternalLog() })
     await dure.eventStore('carts', { initial: 0, evolve: () => 0 }).decide('c-1', () => ['added'])
     const poll = { limit: 1, waitMs: 5_000, leaseMs: 5_000 }
     expect(
       await dure[internal].remoteConsumers.receive('carts', 'audit', { from: 'start' }, poll),
     ).toMatchObject([{ event: { data: 'added' } }])
-    await all(dure.topic('carts').read({ follow: false }))
-    expect(logger.events()).toEqual(['topic-split'])
+    await expect(all(dure.topic('carts').read({ follow: false }))).rejects.toThrow('are not in Kafka')
+    await expect(dure.topic('carts').subscribe('mail', () => {})).rejects.toThrow('are not in Kafka')
   }))
 
 test('a subscription fails if an external log has deleted events that its group needs', () =>

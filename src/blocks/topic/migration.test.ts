@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { internal } from '../../foundation/internal.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
 import { slotOf } from './group/storage/group-rows.ts'
 import { groupsMigration } from './migration.ts'
 
@@ -43,4 +45,15 @@ test('the events that 0.8.0 left between attempts continue their counts, and its
     expect(calls.sort()).toEqual(['a 3 false', 'b 8 false', 'c 1 false'])
     const keys = await Array.fromAsync(store.range(prefixRange(utf8(PREFIX))), ({ key }) => text(key))
     expect(keys.filter((key) => /fail|retry|running/.test(key))).toEqual([])
+  }))
+
+test('a malformed count of attempts is reported, and stays', () =>
+  inVirtualTime(async ({ start }) => {
+    const logger = recordingLogger()
+    const { dure, store } = start({ logger })
+    const key = utf8(`${PREFIX}failures\x0003`)
+    await store.put(key, utf8('[{}]'))
+    await Array.fromAsync(groupsMigration.run(dure[internal].context, undefined))
+    expect(logger.events()).toEqual(['malformed-row'])
+    expect((await store.get(key)).exists).toBe(true)
   }))

@@ -1,10 +1,13 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import type { EventPlace } from '../../ports/event-log/event-log.ts'
-import type { KeyValueStore, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore, Operation } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import type { Migration, MigrationStep } from '../core/migration.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import { logMalformed } from '../core/rows/parse-row.ts'
+import { decodeRow } from './group/storage/checkpoint.ts'
 import { type FailedEvent, putFailedEvent } from './group/storage/failed-events.ts'
 import { failedEventIn } from './group/storage/failing-events.ts'
 import { GroupRows, offsetOfKey, partsOf } from './group/storage/group-rows.ts'
@@ -31,11 +34,12 @@ interface OldAttempts extends EventPlace {
 export const groupsMigration: Migration = {
   name: 'merge the attempt counts of events',
   format: 9,
-  async *run({ store }, position) {
+  async *run(context, position) {
+    const { store } = context
     let completed = position ?? ''
     for await (const topic of listNames(store, '+group\0', undefined, position || undefined)) {
       for await (const group of listNames(store, `+group\0${topic}\0`))
-        yield* migrateGroup(store, new GroupRows(topic, group), completed)
+        yield* migrateGroup(context, new GroupRows(topic, group), completed)
       completed = topic
       yield { position: completed, rowCount: 0 }
     }
@@ -43,15 +47,22 @@ export const groupsMigration: Migration = {
 }
 
 async function* migrateGroup(
-  store: KeyValueStore,
+  context: BlockContext,
   rows: GroupRows,
   position: string,
 ): AsyncIterable<MigrationStep> {
+  const { store } = context
   for (const section of ['progress\0retry', 'failures', 'progress\0running']) {
     const range = prefixRange(utf8(`+group\0${rows.topic}\0${rows.group}\0${section}\0`))
     for await (const row of store.range(range)) {
-      const events = upgrade(row)
-      if (events === undefined) continue
+      let events: readonly FailedEvent[]
+      try {
+        events = decodeRow(row, 'a count of attempts', (value) => upgrade(row.key, value))
+      } catch (error) {
+        // The row stays, and its events start their attempts again.
+        logMalformed(context, rows.where)(error)
+        continue
+      }
       const operations: Operation[] = []
       for (const failed of events)
         if (await isLatest(store, rows, failed)) operations.push(putFailedEvent(rows, failed))
@@ -71,17 +82,13 @@ async function isLatest(store: KeyValueStore, rows: GroupRows, failed: FailedEve
   return known === undefined || ((failed.replay ?? 0) - (known.replay ?? 0) || failed.runs - known.runs) > 0
 }
 
-/** Returns undefined if the row is malformed. */
-function upgrade({ key, value }: StoredRow): readonly FailedEvent[] | undefined {
+/** Throws if the row is malformed. */
+function upgrade(key: Uint8Array, value: string): readonly FailedEvent[] {
   const [section, kind, slot] = partsOf(key)
   if (kind === 'running') return []
-  try {
-    const stored: unknown = JSON.parse(text(value))
-    if (section === 'failures') return (stored as OldAttempts[]).map((old) => upgraded(Number(kind), old))
-    return [upgraded(Number(slot), { ...(stored as OldAttempts), ...offsetOfKey(key) })]
-  } catch {
-    return undefined
-  }
+  const stored: unknown = JSON.parse(value)
+  if (section === 'failures') return (stored as OldAttempts[]).map((old) => upgraded(Number(kind), old))
+  return [upgraded(Number(slot), { ...(stored as OldAttempts), ...offsetOfKey(key) })]
 }
 
 function upgraded(slot: number, old: OldAttempts): FailedEvent {

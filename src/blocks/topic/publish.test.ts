@@ -161,12 +161,3 @@ test('keyBytes is the UTF-8 of the key', () =>
     const [event] = await Array.fromAsync(topic.read({ follow: false }))
     expect(event!.keyBytes).toEqual(new TextEncoder().encode('서울'))
   }))
-
-test('forwarding a header that was not UTF-8 warns once', () =>
-  inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const topic = start({ logger }).dure.topic<number>('orders')
-    const headers = { signature: Buffer.of(0x80, 0x81).toString() }
-    for (const data of [1, 2]) await topic.publish(data, { headers })
-    expect(logger.entries).toMatchObject([{ event: 'header-not-utf8' }])
-  }))

@@ -4,13 +4,13 @@ import { pause } from '../core/block-context.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import { isTransient } from '../core/classify-error.ts'
 import { WorkerSetup } from '../core/worker-setup.ts'
-import { warnIfEventsAreStored } from './event-store-topic.ts'
+import { refuseIfEventsAreStored } from './event-store-topic.ts'
 import { GroupSessions } from './group/membership/group-sessions.ts'
 import { createGroup } from './group/storage/create-group.ts'
 import type { GroupRows } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
-import { checkGroupLocation, compareLocation, compareWithOtherGroup } from './topic-location.ts'
+import { checkGroupLocation, checkLocation, checkOtherGroup } from './topic-location.ts'
 
 /** How long the setup may take before a read checks whether the store responds at all. */
 const PROBE_AFTER_MS = 500
@@ -60,9 +60,10 @@ const isStoreDown = ({ store }: TopicContext, rows: GroupRows): Promise<boolean>
 async function createOrCheck(context: TopicContext, rows: GroupRows, from: 'start' | 'now'): Promise<void> {
   const { topic } = rows
   const extent = await context.log.extent(topic, { allowPartial: true })
-  warnIfEventsAreStored(context, topic, extent.end)
+  refuseIfEventsAreStored(context, topic, extent.end)
   const isExternal = !(context.log instanceof StoredEventLog)
   const start = async (): Promise<LogPosition> => {
+    if (!isExternal) await checkOtherGroup(context.store, rows)
     // Only a new group needs the offsets of every partition.
     const whole = leaderless(extent.end).length === 0 ? extent : await context.log.extent(topic)
     return from === 'start' ? whole.start : whole.end
@@ -70,6 +71,5 @@ async function createOrCheck(context: TopicContext, rows: GroupRows, from: 'star
   const isNew = await createGroup(context.store, rows, start, isExternal)
   if (!isNew)
     await Promise.all([checkWriteAccess(context, [rows.accessProbe]), checkGroupLocation(context, rows)])
-  if (isExternal) compareLocation(context, topic)
-  else if (isNew) await compareWithOtherGroup(context, rows)
+  if (isExternal) await checkLocation(context, topic)
 }

@@ -2,9 +2,10 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { logOf } from '../core/monitor.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
-import { moveCommand } from './group/move/reports.ts'
+import { isEventStore } from './event-store-topic.ts'
+import { TopicReplacedError } from './group/move/reports.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
@@ -12,54 +13,76 @@ import type { TopicContext } from './topic-context.ts'
 // Each process decides with its `events` option whether topics are in the store or in an external log. These checks
 // detect processes that disagree, and offsets that belong to another log.
 
+type Located = Pick<TopicContext, 'store' | 'log' | 'runtime'>
+
 const RECHECK_MS = 60_000
-/** The marker expires, so that a topic can return to the store. */
-const MARKER_TTL_MS = 7 * 24 * 3_600_000
 const TOPICS_MAX = 10_000
 const OPEN_WITH_EVENTS = 'pass "events" to open, as the other processes do'
 
 /** Marks a topic as external. It is the row of the empty idempotency key, which is unused and open to publishers. */
 export const externalMarkerKey = (topic: string): Uint8Array => utf8(`+published\0${topic}\0`)
 
-const dueAtMsByLog = new WeakMap<EventLog, Map<string, number>>()
+/** For each topic, its first check while that runs, and then the time at which the next one is due. */
+const checksByLog = new WeakMap<EventLog, Map<string, Promise<void> | number>>()
 
 /**
- * Marks the topic if this process has an external log, and otherwise warns if it is marked. It runs in the background,
- * at most once a minute.
+ * Marks the topic if this process has an external log, and otherwise refuses a topic that is marked. Returns a promise
+ * if the caller must wait for the result. Once a check has passed, the next runs in the background a minute later.
  */
-export function compareLocation(context: TopicContext, topic: string): void {
+export function checkLocation(context: Located, topic: string): Promise<void> | undefined {
   const { store, log, runtime } = context
-  const dueAtMs = dueAtMsByLog.get(log) ?? new Map<string, number>()
+  const checks = checksByLog.getOrInsertComputed(log, () => new Map())
+  const known = checks.get(topic)
+  if (known instanceof Promise) return known
   const nowMs = runtime.clock.monotonicMs()
-  if (nowMs < (dueAtMs.get(topic) ?? nowMs)) return
-  if (dueAtMs.size === TOPICS_MAX) dueAtMs.clear()
-  dueAtMsByLog.set(log, dueAtMs.set(topic, nowMs + RECHECK_MS))
-  const compare = async (): Promise<void> => {
-    const key = externalMarkerKey(topic)
-    if (!(log instanceof StoredEventLog)) await store.put(key, utf8(''), { ttlMs: MARKER_TTL_MS })
-    else if ((await store.get(key)).exists) warnOfSplit(context, topic)
+  if (known !== undefined && nowMs < known) return undefined
+  if (checks.size >= TOPICS_MAX) checks.clear()
+  checks.set(topic, nowMs + RECHECK_MS)
+  if (!(log instanceof StoredEventLog)) {
+    // Kafka must not depend on the store, and a consumer's role does not cover the marker. A later call repeats this.
+    store.put(externalMarkerKey(topic), utf8('')).catch(() => undefined)
+    return undefined
   }
-  // A consumer's role does not cover the marker. After any other error, a later call repeats the check.
-  compare().catch(() => undefined)
+  if (known !== undefined) {
+    refuseIfMarked(store, topic).catch((error: unknown) => hasCode(error, 'invalid') && checks.delete(topic))
+    return undefined
+  }
+  const first = refuseIfMarked(store, topic).then(
+    () => void checks.set(topic, runtime.clock.monotonicMs() + RECHECK_MS),
+    (error: unknown) => {
+      checks.delete(topic)
+      throw error
+    },
+  )
+  checks.set(topic, first)
+  return first
 }
 
-/** Warns a new stored group if the topic's first other group is external. Consumers may not read the topic's marker. */
-export async function compareWithOtherGroup(
-  context: TopicContext,
-  { topic, group }: GroupRows,
-): Promise<void> {
-  for await (const other of listNames(context.store, `+group\0${topic}\0`)) {
+async function refuseIfMarked(store: KeyValueStore, topic: string): Promise<void> {
+  try {
+    if ((await store.get(externalMarkerKey(topic))).exists) refuseExternal(topic)
+  } catch (error) {
+    // The role of a publisher covers the marker. Without it, the write decides.
+    if (!hasCode(error, 'forbidden')) throw error
+  }
+}
+
+/** Refuses a new stored group if the topic's first other group is external. Consumers may not read the topic's marker. */
+export async function checkOtherGroup(store: KeyValueStore, { topic, group }: GroupRows): Promise<void> {
+  for await (const other of listNames(store, `+group\0${topic}\0`)) {
     if (other === group) continue
-    if ((await context.store.get(new GroupRows(topic, other).logId)).exists) warnOfSplit(context, topic)
+    const { exists } = await store.get(new GroupRows(topic, other).logId)
+    // An event store is never in Kafka.
+    if (exists && !(await isEventStore(store, topic))) refuseExternal(topic)
     return
   }
 }
 
-function warnOfSplit(context: TopicContext, topic: string): void {
-  const where = `topic ${topic}`
-  const message = `${where}: this process keeps its events in the store, and others in Kafka, so they miss each other's events: ${OPEN_WITH_EVENTS}`
-  logOf(context).warn({ event: 'topic-split', where }, message)
-}
+const refuseExternal = (topic: string): never =>
+  refuseArgument(
+    `the topic ${topic} is in Kafka, but this process keeps its events in the store`,
+    `${OPEN_WITH_EVENTS}; to move the topic back, forget its groups, and call topic.remove() without "events"`,
+  )
 
 /** Reads whether a group's offsets belong to an external log, and the position of its first slot. */
 export async function readGroupLocation(
@@ -97,7 +120,7 @@ export async function checkGroupLocation({ store, log }: TopicContext, rows: Gro
   }
 }
 
-/** Records the id of the external topic that a group reads. If it has changed, calls `restart` instead, or logs an error. */
+/** Records the id of the external topic that a group reads. If it has changed, calls `restart` instead, or throws. */
 export async function recordLogId(
   context: TopicContext,
   rows: GroupRows,
@@ -107,13 +130,8 @@ export async function recordLogId(
   const { value } = await context.store.get(rows.logId)
   const recorded = value === undefined ? '' : text(value)
   if (recorded === id) return
-  if (recorded !== '' && restart !== undefined) return restart()
-  // The group continues, because a mirror of a topic may have the same offsets under another id.
-  if (recorded !== '') {
-    const { where } = rows
-    const message = `${where}: the Kafka topic was recreated or is on another cluster, and the group skips the events before its old offsets: to handle them, run ${moveCommand(rows, 'start')}`
-    logOf(context).error({ event: 'topic-replaced', where }, message)
-    await context.store.put(rows.replaced, utf8(''))
-  }
-  await context.store.put(rows.logId, utf8(id))
+  if (recorded === '') return void (await context.store.put(rows.logId, utf8(id)))
+  // Only an operator knows whether the new topic is a mirror with the same offsets.
+  if (restart === undefined) throw new TopicReplacedError(rows)
+  return restart()
 }

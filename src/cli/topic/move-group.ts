@@ -11,9 +11,9 @@ type MoveOptions = Parameters<Topic<unknown>['move']>[1]
 const TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/
 
 export function moveTarget(text: string): MoveOptions['to'] {
-  if (text === 'start' || text === 'end' || text === 'retained') return text
+  if (text === 'start' || text === 'end' || text === 'retained' || text === 'same') return text
   if (TIME.test(text) && Date.parse(text) >= 0) return Date.parse(text)
-  throw new InvalidArgumentError('use start, end, retained, or a time such as 2026-03-01T09:00Z')
+  throw new InvalidArgumentError('use start, end, retained, same, or a time such as 2026-03-01T09:00Z')
 }
 
 /** Implements `dure topic move`. */

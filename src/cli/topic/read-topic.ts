@@ -31,7 +31,7 @@ export async function readTopic(
       (await isInExternalLog(store, log, topic, { timeoutMs: options.timeoutMs }))
     )
       say(context, `the events of ${topic} are in Kafka: pass --kafka to read them`)
-    const { start, end } = await rangeToRead(log, topic, options.from, (message) => say(context, message))
+    const { start, end } = await rangeToRead(log, topic, options.from)
     let next = start
     let count = 0
     const range = { from: next, isSavedCursor: options.from !== 'start', to: follow ? undefined : end }

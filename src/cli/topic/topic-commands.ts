@@ -76,7 +76,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .description('move a consumer group, so that it repeats or skips events; its dead letters are kept')
     .requiredOption(
       '--to <place>',
-      'start, end, retained (just past expired events), or a time such as 2026-03-01T09:00Z',
+      'start, end, retained (just past expired events), same (the same offsets in a mirror), or a time such as 2026-03-01T09:00Z',
       moveTarget,
     )
     .option('--dry-run', 'show the effect, and change nothing')

@@ -21,22 +21,33 @@ async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   return found
 }
 
-test('readers and projections get the bytes of each key, and a binary key is logged once', async () => {
+test('readers and projections get the bytes of each key, and binary keys stay distinct', async () => {
   const { kafka, start } = deployment()
-  const { dure, topic, logger } = start()
+  const { dure, topic } = start()
   for (const keyByte of [0x61, undefined, 0x80, 0x81]) write(kafka, keyByte, 1)
   const expected = [utf8('a'), utf8(''), Uint8Array.of(0x80), Uint8Array.of(0x81)]
   const read = await within(1_000, all(topic.read({ follow: false })))
   expect(read.map(({ keyBytes }) => keyBytes)).toEqual(expected)
+  expect(read.map(({ key }) => key)).toEqual(['a', '', '\ufffd0x80', '\ufffd0x81'])
   expect(Object.keys(read[2]!)).toEqual(['id', 'key', 'data', 'cursor', 'publishedAtMs', 'headers'])
   const projected: unknown[] = []
   const handle = ({ keyBytes }: PublishedEvent<number>): void => void projected.push(keyBytes)
   await within(1_000, dure.projection('keys', { from: topic, version: 1, handle }).run())
   await elapse(2_000)
   expect(projected).toEqual(expected)
-  write(kafka, 0x82, 1)
-  await elapse(2_000)
-  expect(logger.entries.filter(({ event }) => event === 'key-not-utf8')).toHaveLength(1)
+})
+
+test('a binary key and a binary header are forwarded with their bytes', async () => {
+  const { kafka, start } = deployment()
+  const [key, signature] = [Buffer.of(0, 200), Buffer.of(0x80, 0x81)]
+  const headers = new Map([[Buffer.from('signature'), signature]])
+  kafka.partitions[0]!.records.push({ topic: 'orders', key, value: Buffer.from('1'), headers })
+  const { dure, topic } = start()
+  const [event] = await within(1_000, all(topic.read({ follow: false })))
+  await within(1_000, dure.topic('orders', { key: () => event!.key }).publish(2, { headers: event!.headers }))
+  const forwarded = kafka.partitions.flatMap(({ records }) => records).find(({ value }) => `${value}` === '2')
+  expect(forwarded!.key).toEqual(key)
+  expect([...forwarded!.headers!].at(-1)).toEqual([Buffer.from('signature'), signature])
 })
 
 test('a failing binary key delays only itself, and keeps its bytes in a dead letter and a replay', async () => {

@@ -194,20 +194,19 @@ describe('reading', () => {
 
   const large =
     '{"id":9007199254740993,"safe":9007199254740991,"real":0.12345678901234567,"text":"\\" 9007199254740993"}'
+  const quoted = large.replace(':9007199254740993', ':"9007199254740993"')
   test.each([
-    [undefined, large, 1],
-    ['number', large, 0],
-    ['string', large.replace(':9007199254740993', ':"9007199254740993"'), 0],
+    [undefined, quoted],
+    ['string', quoted],
+    ['number', large],
   ] as const)(
-    'with largeIntegers %s, a 64-bit integer is reported, accepted or quoted',
-    async (largeIntegers, value, reports) => {
+    'with largeIntegers %s, a 64-bit integer is exact unless numbers are asked for',
+    async (largeIntegers, value) => {
       const { follow, produce } = start([1], largeIntegers && { largeIntegers })
       for (const each of [large, 'not JSON: 9007199254740993']) produce(0, each)
-      const onRounded = vi.fn()
-      const reader = follow({ onRounded })
+      const reader = follow()
       await elapse(100)
       expect(reader.values()).toEqual([value, 'not JSON: 9007199254740993'])
-      expect(onRounded).toHaveBeenCalledTimes(reports)
     },
   )
 

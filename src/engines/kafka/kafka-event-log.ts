@@ -20,7 +20,7 @@ import type { KafkaPackage } from './connections.ts'
 import { quoteLargeIntegers } from './large-integers.ts'
 import type { KafkaOptions } from './options.ts'
 import { Producer } from './producer.ts'
-import type { KafkaEvent } from './records.ts'
+import { bytesOf, type KafkaEvent } from './records.ts'
 import { StallDetector } from './stall-detector.ts'
 import { TopicAdmin } from './topic-admin.ts'
 import { TopicReader } from './topic-reader.ts'
@@ -69,7 +69,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   readonly partitioner: Partitioner = {
     countOf: async (topic) => (await this.#admin.ensure(topic, METADATA_MS)).leaders.length,
-    partitionOf: (key, count) => this.#producer.partitionOf(Buffer.from(key), count),
+    partitionOf: (key, count) => this.#producer.partitionOf(bytesOf(key), count),
   }
 
   readonly wasThrottled = (withinMs: number): boolean => this.#producer.wasThrottled(withinMs)
@@ -84,11 +84,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
     const dependencies = { cluster: this.#cluster, admin: this.#admin, stalls: this.#stalls }
-    for await (const events of new TopicReader(dependencies, topic, options).read()) {
-      const binary = events.find(({ binaryKey }) => binaryKey !== undefined)
-      if (binary !== undefined) options.onBinaryKey?.(binary)
-      yield events.map((event) => this.#withLargeIntegers(event, options))
-    }
+    for await (const events of new TopicReader(dependencies, topic, options).read())
+      yield events.map((event) => this.#withLargeIntegers(event))
   }
 
   readonly retention = (topic: string): Promise<LogRetention | undefined> => this.#admin.retention(topic)
@@ -105,13 +102,10 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     return this.#cluster.close()
   }
 
-  #withLargeIntegers(event: KafkaEvent, { onRounded }: ReadLogOptions): LogEvent {
+  #withLargeIntegers(event: KafkaEvent): LogEvent {
     // Dure's own numbers were JavaScript numbers to begin with.
     if (event.headers === undefined || event.isOwn || this.#largeIntegers === 'number') return event
     const data = quoteLargeIntegers(event.data)
-    if (data === undefined) return event
-    if (this.#largeIntegers === 'string') return { ...event, data }
-    onRounded?.(event)
-    return event
+    return data === undefined ? event : { ...event, data }
   }
 }

@@ -33,7 +33,7 @@ function group() {
       const ended = joining.then((member) => member.ended).catch((error: unknown) => error)
       const member = await within(1_000, joining)
       await elapse(2_000)
-      return { logger, ended, leave: () => within(5_000, member.close()) }
+      return { dure, logger, ended, leave: () => within(5_000, member.close()) }
     },
     deadLetters: () => within(100, Array.fromAsync(operator.topic.deadLetters('mail'))),
   }
@@ -94,14 +94,44 @@ describe.each([
   })
 })
 
-test('a group that has kept its offsets in a recreated topic keeps its dead letters when it is moved', async () => {
+test.each(['stopped', 'running'])('a recreated topic ends a %s group until it is moved', async (state) => {
+  const { kafka, publish, join, handled, operator } = group()
+  await publish(2, 4)
+  const first = await join()
+  if (state === 'stopped') await first.leave()
+  kafka.recreate()
+  await publish(10, 12, 14)
+  const { ended, dure } = state === 'stopped' ? await join() : first
+  expect(await within(10_000, ended)).toMatchObject({
+    code: 'compacted',
+    message: expect.stringContaining('dure topic move orders mail --to'),
+  })
+  expect(await within(2_000, dure.health())).toMatchObject({ isHealthy: false })
+  expect(handled).toEqual([2, 4])
+  await within(5_000, operator.topic.move('mail', { to: 'start' }))
+  await join()
+  expect(handled).toEqual([2, 4, 10, 12, 14])
+})
+
+test('a group cannot keep offsets that a new topic has not reached', async () => {
+  const { kafka, publish, join, operator } = group()
+  await publish(2, 4)
+  await (await join()).leave()
+  kafka.recreate()
+  await publish(2)
+  const moving = operator.topic.move('mail', { to: 'same' }).catch((error: unknown) => error)
+  expect(await within(5_000, moving)).toMatchObject({ code: 'invalid' })
+})
+
+test('a group keeps its offsets in a mirror, and its dead letters if it is then moved to the start', async () => {
   const { kafka, publish, join, handled, operator, deadLetters } = group()
   await publish(-2)
   await (await join()).leave()
   kafka.recreate()
   await publish(-4, 10)
-  const { logger } = await join()
-  expect(logger.entries[0]!.message).toContain('dure topic move orders mail --to start')
+  expect(await within(5_000, operator.topic.move('mail', { to: 'same' }))).toMatchObject({ lagAfter: 1 })
+  await join()
+  expect(handled).toEqual([10])
   await within(5_000, operator.topic.move('mail', { to: 'start' }))
   await elapse(2_000)
   expect(handled).toEqual([10, 10])

@@ -12,8 +12,8 @@ export interface KafkaOptions {
   /** The replication factor of a topic that Dure creates. Defaults to the brokers' setting. */
   readonly replicas?: number
   /**
-   * How to read an integer beyond ±(2^53 − 1) in the JSON of another producer: as a `'string'` of its digits, or as the
-   * nearest `'number'`. By default it is a number, and Dure logs a warning.
+   * How to read an integer beyond ±(2^53 − 1) in the JSON of another producer: as a `'string'` of its digits (the default),
+   * or as the nearest `'number'`.
    */
   readonly largeIntegers?: 'string' | 'number'
   /**
@@ -54,7 +54,7 @@ export function refuseClearPassword({ tls, sasl }: KafkaOptions, addresses: read
 
 export function checkKafkaOptions(options: KafkaOptions): void {
   checkNames('the options of kafka', options, names, misplaced)
-  const { brokers, partitions = 1, replicas = 1, largeIntegers = 'number' } = options
+  const { brokers, partitions = 1, replicas = 1, largeIntegers = 'string' } = options
   if (
     !Array.isArray(brokers) ||
     brokers.length === 0 ||

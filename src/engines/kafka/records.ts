@@ -1,6 +1,6 @@
-import { isUtf8 } from 'node:buffer'
 import type { KafkaRecord, MessageRecord, RecordsBatch } from '@platformatic/kafka'
-import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
+import { equalBytes, utf8 } from '../../foundation/bytes.ts'
+import { bytesToString, escapedBytesOf } from '../../ports/event-log/escaped-bytes.ts'
 import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 import { RESERVED_HEADERS } from '../../ports/event-log/headers.ts'
 
@@ -20,13 +20,19 @@ export function sizeOf({ key, value, headers }: MessageRecord): number {
 }
 
 /** How many of the first items fit into one batch or request. The first always does. */
-export function countThatFits<Item>(items: readonly Item[], bytesOf: (item: Item) => number): number {
+export function countThatFits<Item>(items: readonly Item[], sizeOfItem: (item: Item) => number): number {
   let roomBytes = BATCH_BYTES_MAX
   for (const [count, item] of items.entries()) {
-    roomBytes -= bytesOf(item)
+    roomBytes -= sizeOfItem(item)
     if (roomBytes < 0) return Math.max(count, 1)
   }
   return items.length
+}
+
+/** Encodes a key or a header. One that was read from binary data gets its original bytes. */
+export function bytesOf(string: string): Buffer {
+  const escaped = escapedBytesOf(string)
+  return escaped === undefined ? Buffer.from(string) : Buffer.from(escaped)
 }
 
 const SPEC_VERSION = [Buffer.from('ce_specversion'), Buffer.from('1.0')] as const
@@ -57,11 +63,11 @@ export function recordsOf(
     // Reuse the formatted time, because the events of a batch mostly have the same one.
     if (event.timeMs !== time?.ms)
       time = { ms: event.timeMs, header: Buffer.from(new Date(event.timeMs).toISOString()) }
-    const key = Buffer.from(event.key)
+    const key = bytesOf(event.key)
     const headers = new Map<Buffer, Buffer>(common).set(ID, Buffer.from(event.id)).set(TIME, time.header)
     if (event.trace !== undefined) headers.set(TRACE, Buffer.from(event.trace))
     for (const [name, value] of Object.entries(event.headers ?? {}))
-      if (!RESERVED_HEADERS.has(name)) headers.set(Buffer.from(name), Buffer.from(value))
+      if (!RESERVED_HEADERS.has(name)) headers.set(bytesOf(name), bytesOf(value))
     return { topic, partition: partitionOf(key), key, value: Buffer.from(event.data), headers }
   })
 }
@@ -171,33 +177,34 @@ function eventOf(
   // Prefer the event time in the header. The record's own timestamp cannot always hold the event time, because Kafka
   // rejects timestamps that are too far from the broker's clock.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
-  const key = text(record.key ?? none)
-  const isBinary = key.includes('\ufffd') && !isUtf8(record.key!)
   return {
     partition,
     offset,
     // A topic's name cannot contain a colon, so this id is unique across topics.
     id: headerOf(record, ID) || `${topic}:${partition}:${offset}`,
-    key,
+    key: bytesToString(record.key ?? none),
     timeMs: Number.isNaN(toldMs) ? timeMs : toldMs,
     data: record.value ?? TOMBSTONE,
     ...(record.key === null && { isKeyless: true }),
-    ...(isBinary && { binaryKey: record.key!.toString('hex') }),
     ...(trace !== undefined && { trace }),
     ...(isOwn ? ownHeadersOf(record) : { headers: headersOf(record) }),
   }
 }
 
 const headersOf = ({ headers }: KafkaRecord): Record<string, string> =>
-  Object.fromEntries(headers.map(([name, value]) => [name?.toString() ?? '', value?.toString() ?? '']))
+  Object.fromEntries(
+    headers.map(([name, value]) => [bytesToString(name ?? none), bytesToString(value ?? none)]),
+  )
 
 function ownHeadersOf(record: KafkaRecord): Pick<KafkaEvent, 'headers' | 'isOwn'> {
   const headers = record.headers.filter(([name]) => !RESERVED_HEADERS.has(name?.toString() ?? ''))
   return headers.length === 0 ? {} : { headers: headersOf({ ...record, headers }), isOwn: true }
 }
 
-const headerOf = ({ headers }: KafkaRecord, wanted: Buffer): string | undefined =>
-  headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]?.toString()
+function headerOf({ headers }: KafkaRecord, wanted: Buffer): string | undefined {
+  const value = headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]
+  return value ? bytesToString(value) : undefined
+}
 
 const none = utf8('')
 /**

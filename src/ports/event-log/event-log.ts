@@ -185,10 +185,6 @@ export interface ReadLogOptions {
    * other partitions are read meanwhile. Without this callback, `read` throws that error.
    */
   readonly onOutage?: ((error: unknown) => void) | undefined
-  /** Called for an event of another program that has an integer which `JSON.parse` may round. */
-  readonly onRounded?: ((event: LogEvent) => void) | undefined
-  /** Called for an event that has a `binaryKey`. */
-  readonly onBinaryKey?: ((event: LogEvent) => void) | undefined
   /** Called when this read finds a stall (see `EventLog.stallOf`). Only one of a topic's concurrent reads does. */
   readonly onStall?: ((description: string) => void) | undefined
 }
@@ -196,7 +192,7 @@ export interface ReadLogOptions {
 export interface NewEvent {
   /** Unique ID of the event. Consumers use it for deduplication. */
   readonly id: string
-  /** Partition key. Events with the same key are read in the order in which they were appended. */
+  /** Partition key. Events with the same key are read in append order. A binary key is escaped: see `bytesToString`. */
   readonly key: string
   /** When the event occurred, according to the publisher's clock. */
   readonly timeMs: number
@@ -221,9 +217,4 @@ export interface LogEvent extends NewEvent, EventPlace {
   readonly nextOffset?: number
   /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
   readonly isKeyless?: true
-  /**
-   * The key in hexadecimal, set only if it is not UTF-8. `key` then has U+FFFD for the invalid bytes, and may equal that
-   * of other keys. It is a string because dead letters store it as JSON.
-   */
-  readonly binaryKey?: string
 }

@@ -204,7 +204,7 @@ class Orders implements Application<Operation> {
       this.#history.reads.push({ declared, row, hasWarned, awaited })
       return row
     } catch (error) {
-      // No version is live yet.
+      // Neither this version nor a newer one is live yet.
       if (!hasCode(error, 'unavailable')) throw error
       return undefined
     }

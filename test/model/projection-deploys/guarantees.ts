@@ -41,9 +41,16 @@ export const guarantees = defineGuarantees<History>('projection-deploys', {
         yield `version ${declared} read ${JSON.stringify(row)} after ${awaited} events`
     }
   },
-  *'a read of another version warns'({ reads }) {
+  *'new code never reads the rows of an older version'({ reads }) {
+    for (const { declared, row } of reads) {
+      if (declared > 1) yield APPLIED
+      if (row !== undefined && row.version < declared)
+        yield `version ${declared} read the row of version ${row.version}`
+    }
+  },
+  *'a read of a newer version warns'({ reads }) {
     for (const { declared, row, hasWarned } of reads) {
-      if (row === undefined || row.version === declared) continue
+      if (row === undefined || row.version <= declared) continue
       yield APPLIED
       if (!hasWarned) yield `version ${declared} read the row of version ${row.version}`
     }

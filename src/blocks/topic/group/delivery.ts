@@ -443,7 +443,7 @@ export class Delivery<Data> {
       attempt: this.#attempts.number,
       isLastAttempt: this.#options.policy.isLast(this.#attempts.counts, this.#attempts.startedAtMs),
     })
-    return withKeyBytes(delivered, event)
+    return withKeyBytes(delivered)
   }
 
   /**

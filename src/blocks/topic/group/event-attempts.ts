@@ -57,12 +57,11 @@ export class EventAttempts {
 
   /** Records why the event waits, and until when. */
   waits(error: string, retryAtMs: number, wait?: LatestFailure['wait']): void {
-    const { id, key, binaryKey, timeMs } = this.#entry.event
+    const { id, key, timeMs } = this.#entry.event
     this.retryAtMs = retryAtMs
     this.failure = {
       id: id.slice(0, NAME_CHARACTERS_MAX),
       key: key.slice(0, NAME_CHARACTERS_MAX),
-      binaryKey: binaryKey?.slice(0, NAME_CHARACTERS_MAX),
       publishedAtMs: timeMs,
       // In an outage the errors are equal, and thousands of events then keep one string each instead of two.
       error: error === this.firstError ? this.firstError : error,

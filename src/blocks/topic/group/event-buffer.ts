@@ -262,11 +262,7 @@ function cut(lane: Lane, tailBytes: number): void {
 }
 
 const sizeOf = (event: LogEvent): number =>
-  EVENT_OVERHEAD_BYTES +
-  event.key.length +
-  (event.binaryKey?.length ?? 0) +
-  event.data.length +
-  headerBytes(event)
+  EVENT_OVERHEAD_BYTES + event.key.length + event.data.length + headerBytes(event)
 
 /**
  * Returns the event with its own copy of the payload. The original is a view into a whole batch that was read from the

@@ -10,6 +10,7 @@ import type { TopicContext } from '../topic-context.ts'
 import { BacklogScan } from './backlog-scan.ts'
 import type { EventBuffer } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
+import { TopicReplacedError } from './move/reports.ts'
 import { skipTrimmed } from './skip-trimmed.ts'
 import type { Slot } from './slot.ts'
 import { slotOf } from './storage/group-rows.ts'
@@ -139,6 +140,7 @@ export class GroupReader {
         // The slots are acquired again, with their stored offsets.
         else if (error instanceof LogRolledBack && !signal.aborted)
           for (const slot of [...slots.values()]) slot.lose()
+        else if (error instanceof TopicReplacedError && !signal.aborted) this.#end(error)
         else if (await this.#skipTrimmed(error, signal)) return
         // Nothing has expired, so the group is beyond the end of the log.
         else if (canRepair && ifExpired === 'continue' && hasCode(error, 'compacted') && !signal.aborted)
@@ -265,6 +267,10 @@ export class GroupReader {
     if (signal.aborted || !hasCode(error, 'compacted')) throw error
     // The main reader repairs these, so a scan only has to be retried.
     if (this.#dependencies.ifExpired === 'continue' || error instanceof LogRolledBack) throw error
+    this.#end(error)
+  }
+
+  #end(error: unknown): void {
     this.close()
     this.#dependencies.compacted(error)
   }

@@ -1,4 +1,4 @@
-import { exactKeyOf, lookUpKey } from '../../../ports/event-log/event-key.ts'
+import { lookUpKey } from '../../../ports/event-log/event-key.ts'
 import type { EventLog, EventPlace, LogEvent, LogExtent } from '../../../ports/event-log/event-log.ts'
 import { countBetween, later } from '../../../ports/event-log/position.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
@@ -34,7 +34,7 @@ export async function hasDueEvents(
     const failed = failedEventIn(row)
     if (failed === undefined || (failed.retryAtMs ?? dueByMs) <= dueByMs) continue
     waiting.add(offsetId(failed))
-    if (failed.failure !== undefined) holders.getOrInsert(exactKeyOf(failed.failure), failed)
+    if (failed.failure !== undefined) holders.getOrInsert(failed.failure.key, failed)
   }
   const isHeld = (event: LogEvent): boolean => {
     if (waiting.has(offsetId(event))) return true

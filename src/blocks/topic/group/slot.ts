@@ -1,4 +1,4 @@
-import { anyKeyOf, exactKeyOf, isAmbiguous } from '../../../ports/event-log/event-key.ts'
+import { anyKeyOf, isAmbiguous, textKeyOf } from '../../../ports/event-log/event-key.ts'
 import type { EpochMark, EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
@@ -152,7 +152,9 @@ export class Slot {
    */
   orderingKeyOf(event: LogEvent): string {
     const { key } = event
-    return isAmbiguous(key) && this.lanes.has(anyKeyOf(key)) ? anyKeyOf(key) : exactKeyOf(event)
+    if (!isAmbiguous(key)) return key
+    const shared = anyKeyOf(textKeyOf(key))
+    return this.lanes.has(shared) ? shared : key
   }
 
   /**

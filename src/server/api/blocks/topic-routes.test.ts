@@ -110,12 +110,12 @@ test.for([
   expect((await call(`GET ${ORDERS}`)).body).toMatchObject({ events: 0, is_external: true })
 })
 
-test("publishing to the topic of another process's event store is reported", async () => {
-  const logger = recordingLogger()
-  await using dure = await testDure({ logger })
+test("publishing to the topic of another process's event store is refused", async () => {
+  await using dure = await testDure()
   await dure.store.put(new StreamRows('orders', 'o-1').head, utf8('{"length":1,"snapshotAt":0}'))
   const { body } = await callApi(dure)(`POST ${ORDERS}/events`, { data: 1 })
-  expect([body, logger.events()]).toEqual([{ cursor: '1' }, ['event-without-stream']])
+  expect(JSON.stringify(body)).toContain('append with decide')
+  expect(await Array.fromAsync(dure.topic('orders').read({ follow: false }))).toEqual([])
 })
 
 test('a group is moved, and receives its events again with their headers', async () => {

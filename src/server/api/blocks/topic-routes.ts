@@ -7,7 +7,7 @@ import {
   readDeadEvent,
   readDeadEventPage,
   readEventPage,
-  warnIfEventStore,
+  refuseIfEventStore,
 } from '../../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../../blocks/topic/inspect.ts'
 import type { Topic } from '../../../blocks/topic/topic.ts'
@@ -141,7 +141,7 @@ async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions)
 /** Throws unless this server may publish to the topic. Only the store knows whether it belongs to an event store. */
 export async function checkPublishable(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   await refuseExternalTopic(dure, topic, call)
-  await warnIfEventStore(dure[internal].context, dure[internal].log, topic, call)
+  await refuseIfEventStore(dure.store, dure[internal].log, topic, call)
 }
 
 /**
@@ -266,7 +266,10 @@ export const topicRoutes: readonly Route[] = [
     query: pageQuery.extend({
       cursor: z
         .string()
-        .regex(/^(?:start|latest|\d{1,15}(?:\.\d{1,15})*)$/, 'use start, latest, or the cursor of an event')
+        .regex(
+          /^(?:start|latest|\d{1,5}:\d{1,15}|\d{1,15}(?:\.\d{1,15})*)$/,
+          'use start, latest, or the cursor of an event',
+        )
         .default('start')
         .meta({
           description:
@@ -279,8 +282,7 @@ export const topicRoutes: readonly Route[] = [
     async handle({ dure, overview, params: { topic }, query: { cursor, key, limit }, call }) {
       await refuseExternalTopic(overview, topic, call)
       const log = await logOf(dure.store, dure[internal].log, topic, call)
-      const { context } = overview[internal]
-      const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, context, ...call })
+      const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, ...call })
       return { items: items.map(snakeCased), next: next ?? null }
     },
   }),
@@ -294,9 +296,9 @@ export const topicRoutes: readonly Route[] = [
     access: 'operate',
     params: groupParams,
     body: z.strictObject({
-      to: z.union([z.enum(['start', 'end', 'retained']), z.int().min(0)]).meta({
+      to: z.union([z.enum(['start', 'end', 'retained', 'same']), z.int().min(0)]).meta({
         description:
-          '`retained` passes only the events that have expired. A number is a time in milliseconds since 1970.',
+          '`retained` passes only the events that have expired. `same` does so too, and keeps the offsets in a mirror of the Kafka topic. A number is a time in milliseconds since 1970.',
       }),
       dry_run: z.boolean().default(false).meta({ description: 'Returns the result, and changes nothing.' }),
     }),

@@ -168,7 +168,7 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
     expect(wrong.stdout + wrong.stderr).not.toContain('mistyped')
   })
 
-  test.concurrent("handlers see another program's headers, and a rounded integer is logged", async ({
+  test.concurrent("handlers see another program's headers, and its 64-bit integers exactly", async ({
     expect,
   }) => {
     await operator.create('foreign')
@@ -178,8 +178,9 @@ describe.runIf(found)('two Kafka brokers with SASL, TLS and ACLs', { timeout: 18
     const seen: unknown[] = []
     await using _group = await topic.subscribe('group', ({ headers }) => void seen.push(headers))
     await expect.poll(() => seen, patiently).toEqual([{ type: 'paid' }])
-    expect(await all(topic.read({ follow: false }))).toMatchObject([{ headers: { type: 'paid' } }])
-    expect(kafka.logger.events().filter((event) => event === 'integer-rounded')).toHaveLength(1)
+    expect(await all(topic.read({ follow: false }))).toMatchObject([
+      { data: '9007199254740993', headers: { type: 'paid' } },
+    ])
   })
 
   // Last, because it stops a broker.

@@ -60,10 +60,15 @@ function newRows({ rows }: Move, plan: MovePlan): readonly Operation[] {
     checkpoint === undefined
       ? remove(rows.checkpoint(slot))
       : { kind: 'put', key: rows.checkpoint(slot), value: encodeCheckpoint(checkpoint) },
-    ...(isReused ? [remove(rows.marks(slot))] : []),
+    ...(isReused || plan.isMirror ? [remove(rows.marks(slot))] : []),
   ])
-  if (!plan.isReplaced || plan.logId === undefined) return operations
-  return [...operations, { kind: 'put', key: rows.logId, value: utf8(plan.logId) }, remove(rows.replaced)]
+  if (!(plan.isReplaced || plan.isMirror) || plan.logId === undefined) return operations
+  return [
+    ...operations,
+    { kind: 'put', key: rows.logId, value: utf8(plan.logId) },
+    // If it is not a mirror after all, the next move must still set the dead letters aside.
+    plan.isMirror ? { kind: 'put', key: rows.replaced, value: utf8('') } : remove(rows.replaced),
+  ]
 }
 
 /** Deletes the done rows of the events that are handled again, and the attempt counts of those and of the passed events. */

@@ -21,9 +21,10 @@ export interface MoveOptions extends CallOptions {
   /**
    * The oldest event (`start`), the `end`, or the first event that was published at or after a time in milliseconds
    * since 1970. All events from there on are delivered, and none before.
-   * `retained` passes only the events that have expired, and repeats none.
+   * `retained` passes only the events that have expired, and repeats none. `same` does so too, and keeps the offsets
+   * although the Kafka topic has been replaced, which is right for a mirror.
    */
-  readonly to: 'start' | 'end' | 'retained' | number
+  readonly to: 'start' | 'end' | 'retained' | 'same' | number
   /** Returns what the move would do, and changes nothing. */
   readonly dryRun?: boolean | undefined
 }
@@ -56,13 +57,17 @@ export async function moveGroup(
   const move: Move = { store, log, rows, call, to: await resolve() }
   let plan = await planMove(move)
   const { events: lagBefore } = await lagOf(store, log, rows, plan.extent, call)
+  const keepsProgress = to === 'retained' || to === 'same'
   const isNeeded =
-    to !== 'retained' || hasReusedOffsets(plan) || countBetween(plan.first, plan.extent.start) > 0
+    !keepsProgress ||
+    plan.isMirror ||
+    hasReusedOffsets(plan) ||
+    countBetween(plan.first, plan.extent.start) > 0
   if (!dryRun && isNeeded) plan = await applyMove(move)
   const { start, end } = plan.extent
   const position = plan.slots.map((slot) => slot.position).reduce(earlier)
   const repeated = countBetween(later(plan.reusedFrom, start), earlier(plan.last, end))
-  const lagAfter = Math.min(countBetween(position, end), to === 'retained' ? lagBefore + repeated : Infinity)
+  const lagAfter = Math.min(countBetween(position, end), keepsProgress ? lagBefore + repeated : Infinity)
   const expired = countBetween(earlier(plan.first, plan.reusedFrom), start)
   const result = { cursor: positionToText(position), lagBefore, lagAfter, expired }
   if (dryRun || !isNeeded) return result
@@ -72,7 +77,7 @@ export async function moveGroup(
   return result
 
   async function resolve(): Promise<Move['to']> {
-    if (typeof to === 'string') return to === 'retained' ? to : extent[to]
+    if (typeof to === 'string') return to === 'start' || to === 'end' ? extent[to] : to
     return log.history?.positionAt(rows.topic, to) ?? firstSince(log, rows.topic, extent, to)
   }
 }
@@ -88,11 +93,11 @@ function checkMoveOptions(options: MoveOptions): void {
   if (
     typeof to === 'number'
       ? !(Number.isSafeInteger(to) && to >= 0)
-      : !['start', 'end', 'retained'].includes(to)
+      : !['start', 'end', 'retained', 'same'].includes(to)
   )
     refuseArgument(
       `to is ${described(to)}`,
-      "use 'start', 'end', 'retained' or a time, such as date.getTime()",
+      "use 'start', 'end', 'retained', 'same' or a time, such as date.getTime()",
     )
   if (typeof dryRun !== 'boolean') refuseArgument(`dryRun is ${described(dryRun)}`, 'use true or false')
 }

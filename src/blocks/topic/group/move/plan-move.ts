@@ -1,6 +1,6 @@
 import { text } from '../../../../foundation/bytes.ts'
 import type { EpochMark, EventLog, LogExtent, LogPosition } from '../../../../ports/event-log/event-log.ts'
-import { earlier, isAtLeast, later } from '../../../../ports/event-log/position.ts'
+import { earlier, isAtLeast, later, positionToText } from '../../../../ports/event-log/position.ts'
 import type {
   CallOptions,
   KeyRange,
@@ -18,8 +18,11 @@ export interface Move {
   readonly store: KeyValueStore
   readonly log: EventLog
   readonly rows: GroupRows
-  /** Where all slots go. `retained` passes the expired events, and `intact` only returns to where the log was truncated. */
-  readonly to: LogPosition | 'retained' | 'intact'
+  /**
+   * Where all slots go. `retained` passes the expired events, and so does `same`, which accepts a mirror of the topic.
+   * `intact` only returns to where the log was truncated.
+   */
+  readonly to: LogPosition | 'retained' | 'same' | 'intact'
   readonly call: CallOptions
 }
 
@@ -30,6 +33,8 @@ export interface MovePlan {
   readonly first: LogPosition
   readonly last: LogPosition
   readonly isReplaced: boolean
+  /** The topic has a new id, under which the group keeps its offsets. */
+  readonly isMirror: boolean
   /** For each partition, the offset from which the log may have other events than the group has read, or infinity. */
   readonly reusedFrom: LogPosition
   /** For each partition, the offset from which events are handled again, or infinity. */
@@ -72,9 +77,17 @@ export async function planMove({ store, log, rows, to, call }: Move): Promise<Mo
     .filter(({ partition }) => end[partition] !== NEVER)
   const truncations = (await log.history?.truncations(rows.topic, seen)) ?? []
   const hasNewId = logId !== undefined && recordedId !== '' && logId !== recordedId
+  if (to === 'same' && !isAtLeast(end, last))
+    refuseArgument(
+      `the ${rows.where} is at ${positionToText(last)}, but the topic ends at ${positionToText(end)}`,
+      'move it to the start or to a time',
+    )
+  const isMirror = to === 'same' && hasNewId
   // A group that has kept its offsets under a new id may be on a mirror, unless they do not fit.
   const isReplaced =
-    to !== 'intact' && (hasNewId || (replaced.exists && (to !== 'retained' || !isAtLeast(end, last))))
+    to !== 'intact' &&
+    to !== 'same' &&
+    (hasNewId || (replaced.exists && (to !== 'retained' || !isAtLeast(end, last))))
   const reusedFrom = end.map((offset, partition) => {
     if (isReplaced) return 0
     const lost = truncations.filter((each) => each.partition === partition)
@@ -95,7 +108,17 @@ export async function planMove({ store, log, rows, to, call }: Move): Promise<Mo
     }
   })
   const repeatFrom = typeof to === 'string' ? reusedFrom : earlier(to, reusedFrom)
-  return { extent, logId, first: known.reduce(earlier), last, isReplaced, reusedFrom, repeatFrom, slots }
+  return {
+    extent,
+    logId,
+    first: known.reduce(earlier),
+    last,
+    isReplaced,
+    isMirror,
+    reusedFrom,
+    repeatFrom,
+    slots,
+  }
 }
 
 export const hasReusedOffsets = ({ reusedFrom }: MovePlan): boolean =>

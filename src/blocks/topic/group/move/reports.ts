@@ -7,11 +7,21 @@ import { errorText } from '../../../core/error-text.ts'
 import { logOf } from '../../../core/monitor.ts'
 import type { GroupRows } from '../storage/group-rows.ts'
 
-export const moveCommand = ({ topic, group }: GroupRows, to: 'start' | 'retained'): string =>
+const moveCommand = ({ topic, group }: GroupRows, to: 'start' | 'retained' | 'same'): string =>
   `"dure topic move ${topic} ${group} --to ${to}"`
+
+export class TopicReplacedError extends DureError {
+  constructor(rows: GroupRows) {
+    super(
+      'compacted',
+      `the Kafka topic ${rows.topic} was recreated or is on another cluster, so the offsets of the group may skip its events: run ${moveCommand(rows, 'start')} with --kafka and the flag of your store, or ${moveCommand(rows, 'same')} if it is a mirror with the same offsets, and subscribe again`,
+    )
+  }
+}
 
 /** Replaces the advice in a `compacted` error of the log, which is meant for `topic.read`, with that for a group. */
 export function stoppedByExpiry(rows: GroupRows, cause: unknown): DureError {
+  if (cause instanceof TopicReplacedError) return cause
   const [found] = errorText(cause).split(': read from ')
   const advice = `to go on with the events that are left, run ${moveCommand(rows, 'retained')} with --kafka and the flag of your store, and subscribe again, or subscribe with ifExpired: 'continue'`
   return new DureError('compacted', `${found}: ${advice}`)

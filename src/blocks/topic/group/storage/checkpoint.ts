@@ -1,6 +1,13 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
-import { anyKeyOf, isAmbiguous, lookUpKey, textKeyOf } from '../../../../ports/event-log/event-key.ts'
+import { escapedHex } from '../../../../ports/event-log/escaped-bytes.ts'
+import {
+  anyKeyOf,
+  isAmbiguous,
+  KEY_SEPARATOR,
+  lookUpKey,
+  textKeyOf,
+} from '../../../../ports/event-log/event-key.ts'
 import type { LogEvent, LogPosition } from '../../../../ports/event-log/event-log.ts'
 import {
   countBetween,
@@ -73,12 +80,18 @@ const storedEntries = (positions: ReadonlyMap<string, LogPosition>): StoredEntry
 
 const sizeOf = (entry: StoredEntry): number => utf8(JSON.stringify(entry)).length + 1
 
+/** Releases up to 0.8.0 stored a binary key as its text and its hexadecimal. */
+function exactKeyOf(stored: string): string {
+  const [key, hex] = stored.split(KEY_SEPARATOR)
+  return hex === undefined ? key! : escapedHex(hex)
+}
+
 /** Decodes a stored checkpoint. Throws a `corrupt` error if the row is malformed. */
 export const decodeCheckpoint = (row: Pick<StoredRow, 'key' | 'value'>): Checkpoint =>
   decodeRow(row, 'a checkpoint', (value) => {
     const { next, behind: byText, exact = [] } = JSON.parse(value) as StoredCheckpoint
-    const behind = new Map(exact.map(([key, position]) => [key, positionFromText(position)]))
-    const resolved = new Set(exact.map(([key]) => textKeyOf(key)))
+    const behind = new Map(exact.map(([key, position]) => [exactKeyOf(key), positionFromText(position)]))
+    const resolved = new Set(behind.keys().map(textKeyOf))
     for (const [storedKey, position] of byText) {
       const key = storedKey.toWellFormed()
       if (!resolved.has(key)) behind.set(isAmbiguous(key) ? anyKeyOf(key) : key, positionFromText(position))

@@ -110,5 +110,5 @@ export async function toDeadEvent<Data>(
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed
     },
   }
-  return withKeyBytes(dead, event)
+  return withKeyBytes(dead)
 }

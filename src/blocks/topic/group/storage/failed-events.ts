@@ -34,7 +34,6 @@ export interface FailedEvent extends EventPlace {
 export interface LatestFailure {
   readonly id: string
   readonly key: string
-  readonly binaryKey?: string | undefined
   readonly publishedAtMs: number
   readonly error: string
   /** When the first failed attempt started. Unlike `counts.failedAt`, neither a pause nor a snooze moves it. */

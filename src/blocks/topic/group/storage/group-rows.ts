@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { checksum } from '../../../../foundation/checksum.ts'
+import { textKeyOf } from '../../../../ports/event-log/event-key.ts'
 import type { EventPlace } from '../../../../ports/event-log/event-log.ts'
 import type { KeyRange } from '../../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
@@ -10,7 +11,7 @@ import { prefixRange } from '../../../../ports/key-value/prefix-range.ts'
  */
 export const SLOTS = 16
 
-export const slotOf = (key: string): number => checksum(utf8(key)) % SLOTS
+export const slotOf = (key: string): number => checksum(utf8(textKeyOf(key))) % SLOTS
 
 /**
  * The key layout of a consumer group. Every member rescans the `members` section whenever it changes, so the rows that
@@ -96,7 +97,7 @@ export class GroupRows {
     return this.#key('progress', 'log')
   }
 
-  /** The key of a row that exists if the group has kept its offsets although the topic's id has changed. */
+  /** The key of a row that exists if a move has kept the group's offsets although the topic's id has changed. */
   get replaced(): Uint8Array {
     return this.#key('progress', 'replaced')
   }

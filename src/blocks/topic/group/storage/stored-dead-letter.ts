@@ -1,6 +1,7 @@
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../../foundation/error-details.ts'
 import { DureError } from '../../../../foundation/errors.ts'
+import { escapedHex } from '../../../../ports/event-log/escaped-bytes.ts'
 import type { LogEvent } from '../../../../ports/event-log/event-log.ts'
 import type { StoredRow } from '../../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../../ports/key-value/limits.ts'
@@ -47,13 +48,12 @@ export function encodeDeadLetter({ event, ...failure }: StoredDeadLetter): Uint8
   return bytes
 }
 
-const truncated = ({ partition, offset, timeMs, id, key, binaryKey, data }: LogEvent): LogEvent => ({
+const truncated = ({ partition, offset, timeMs, id, key, data }: LogEvent): LogEvent => ({
   partition,
   offset,
   timeMs,
   id: id.slice(0, TRUNCATED_LENGTH),
   key: key.slice(0, TRUNCATED_LENGTH),
-  ...(binaryKey !== undefined && { binaryKey: binaryKey.slice(0, 2 * TRUNCATED_LENGTH) }),
   data: data.subarray(0, TRUNCATED_LENGTH),
 })
 
@@ -71,6 +71,8 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter & 
     const hasOffset = [event.partition, event.offset].every((each) => Number.isSafeInteger(each) && each >= 0)
     if (!(areStrings && areNumbers && hasOffset)) throw new Error('a field is missing, or has the wrong type')
     const data = value.subarray(end + 1)
+    // Releases up to 0.8.0 stored the lossy text of a binary key as `key`.
+    const { binaryKey, ...fields } = event as LogEvent & { readonly binaryKey?: string }
     return {
       attempts,
       runs: Number.isSafeInteger(runs) ? runs! : attempts,
@@ -78,7 +80,7 @@ export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter & 
       error,
       errorDetails,
       failedAt,
-      event: { ...event, data },
+      event: { ...fields, ...(binaryKey !== undefined && { key: escapedHex(binaryKey) }), data },
       ...(isTruncated && { isTruncated }),
     }
   } catch (cause) {
