@@ -8,6 +8,7 @@ import {
   isPhase,
 } from '../blocks/reservation/hold-handler.ts'
 import { parseRetention } from '../blocks/reservation/retention.ts'
+import { refuseArgument } from '../ports/key-value/limits.ts'
 import { inServerSpan, recordStatus, requestSpan } from '../tracing/http-spans.ts'
 import { componentsOf } from './components-of.ts'
 
@@ -32,14 +33,9 @@ export function participantEndpoint<Body>(
   holder: Holder<Body>,
 ): (header: ReadHeader, readBody: () => unknown) => Promise<HoldResponse> {
   const components = componentsOf(dure, 'participant')
-  // Throwing would keep an application from starting that works as long as nothing is cancelled.
-  for (const phase of ['try', 'confirm', 'cancel'] as const) {
-    if (typeof holder?.[phase] === 'function') continue
-    logOf(components.context).warnOnce(
-      { event: 'participant-incomplete', where: 'participant' },
-      `a participant has no ${phase} function, so its ${phase} requests will fail: add one, even if it is empty`,
-    )
-  }
+  for (const phase of ['try', 'confirm', 'cancel'] as const)
+    if (typeof holder?.[phase] !== 'function')
+      refuseArgument(`a participant has no ${phase} function`, 'add one, even if it is empty')
   components.reservations.work()
   const { participantFailed } = components.incomingRequests()
   const handle = holdHandler(dure, holder, participantFailed)

@@ -5,7 +5,7 @@ import { getRequestListener } from '@hono/node-server'
 import express from 'express'
 import { fastify } from 'fastify'
 import { Hono } from 'hono'
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { participant as forExpress } from '../../integrations/express.ts'
 import { participant as forFastify } from '../../integrations/fastify.ts'
@@ -179,16 +179,10 @@ test('a refused reservation releases its holds before it rejects', async () => {
   expect(calls).toEqual(['try lamp', 'cancel lamp'])
 })
 
-test.for(['try', 'confirm', 'cancel'])('a participant without %s is reported when it is created', (phase) => {
-  const logger = { warn: vi.fn(), error: vi.fn() }
-  const dure = openStore({ logger })
+test.for(['try', 'confirm', 'cancel'])('a participant without %s is refused when it is created', (phase) => {
+  const dure = openStore()
   const holder = { try() {}, confirm() {}, cancel() {} }
   // The methods of a class are inherited.
   forHono(dure, Object.create(holder))
-  expect(logger.warn).not.toHaveBeenCalled()
-  forHono(dure, { ...holder, [phase]: undefined })
-  expect(logger.warn).toHaveBeenCalledExactlyOnceWith(
-    expect.objectContaining({ event: 'participant-incomplete' }),
-    expect.stringContaining(`has no ${phase} function`),
-  )
+  expect(() => forHono(dure, { ...holder, [phase]: undefined })).toThrow(`has no ${phase} function`)
 })

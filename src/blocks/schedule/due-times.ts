@@ -86,6 +86,13 @@ export function dueTimesOf(
   if (typeof cron !== 'string') {
     refuseArgument(`cron is ${described(cron)}`, "use { cron: '0 3 * * *' } or { everyMs: 60_000 }")
   }
+  // AWS puts the year last instead of the second first. It requires a ? in one of its two day fields.
+  const fields = cron.trim().split(/\s+/)
+  if (fields.length === 6 && (fields[2] === '?' || fields[4] === '?'))
+    refuseArgument(
+      `cron is ${described(cron)}, which looks like an expression of AWS, but the first of six fields is the second here`,
+      'remove the year, replace ? with *, and write the days of the week as names',
+    )
   const times = cronTimes(cron, timeZone)
   if (times.after(0) !== undefined) return times
   return refuseArgument(

@@ -134,6 +134,8 @@ test('an invalid cron expression, time zone or interval is rejected', () =>
     const { dure } = start()
     expect(() => dure.schedule('a', { cron: 'at noon' }, () => {})).toThrow('cron is "at noon"')
     expect(() => dure.schedule('a', { cron: '* * * * *', timeZone: 'Seoul' }, () => {})).toThrow('"Seoul"')
+    for (const cron of ['0 12 * * ? *', '0 12 ? * 2 *'])
+      expect(() => dure.schedule('a', { cron }, () => {})).toThrow('an expression of AWS')
     for (const cron of ['3,70/5 * * * *', '0 0 0/5 * *', '0/0 * * * *'])
       expect(() => dure.schedule('a', { cron }, () => {})).toThrow('cannot be parsed')
     expect(() => dure.schedule('a', { everyMs: 0 }, () => {})).toThrow('everyMs is 0')

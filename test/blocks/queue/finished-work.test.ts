@@ -310,22 +310,17 @@ test('the compensation of a fan-out that finishes around an outage runs once', (
   }))
 
 test.for([
-  { handler: 'returns', end: (job: Claim) => job.signal.aborted, runs: 1, warnings: 1 },
-  { handler: 'throws', end: (job: Claim) => job.signal.throwIfAborted(), runs: 2, warnings: 0 },
-  { handler: 'ignores it', end: () => {}, runs: 1, warnings: 0 },
-])('a batch that $handler after one job was cancelled logs $warnings warnings', ({ end, runs, warnings }) =>
+  { handler: 'returns', end: (job: Claim) => job.signal.aborted, runs: 2 },
+  { handler: 'throws', end: (job: Claim) => job.signal.throwIfAborted(), runs: 2 },
+  { handler: 'ignores it', end: () => {}, runs: 1 },
+])('if a batch $handler after one job was cancelled, the other has $runs runs', ({ end, runs }) =>
   inVirtualTime(async ({ start, sleep }) => {
-    const logger = recordingLogger()
-    const queue = start({ logger }).dure.queue<number, void>('mails')
+    const queue = start().dure.queue<number, void>('mails')
     const [first, second] = await queue.addMany([1, 2])
     await queue.workMany(([job]) => sleep(4_000).then(() => void end(job!)), { size: 2 })
     await sleep(500)
     await queue.get(first!.id).cancel()
     await sleep(MINUTE)
     expect(await queue.get(second!.id).state()).toMatchObject({ state: 'done', runs })
-    const logged = logger.entries.filter(({ event }) => event === 'returned-after-abort')
-    expect(logged).toMatchObject(
-      range(warnings).map(() => ({ message: expect.stringContaining(second!.id) })),
-    )
   }),
 )

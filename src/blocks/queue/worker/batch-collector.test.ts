@@ -242,3 +242,18 @@ test('the handler does not receive an internal object as this', () =>
     await (await queue.add(1)).result()
     expect(handler.mock.contexts).toEqual([undefined])
   }))
+
+test('a batch that is filling when its queue is paused starts only after the pause', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<number>('mails')
+    const batches: number[][] = []
+    await queue.workMany((jobs) => void batches.push(dataOf(jobs)), { size: 5, waitMs: 10_000, attempts: 1 })
+    await queue.addMany([1, 2])
+    await sleep(1_000)
+    await queue.pause()
+    await sleep(60_000)
+    expect([batches, await queue.count()]).toMatchObject([[], { waiting: 2 }])
+    await queue.resume()
+    await sleep(60_000)
+    expect(batches).toEqual([[1, 2]])
+  }))
