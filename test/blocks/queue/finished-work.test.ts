@@ -160,7 +160,9 @@ test('a job and a step that fail because of a long outage run again, whatever on
           .then(() => 'saved'),
       )
     const queue = dure.queue<void, string>('saves')
-    const saga = dure.saga('save', (steps) => steps.step('row', save, { attempts: 1 }), { undoOn: [] })
+    const saga = dure.saga('save', (steps) => steps.step('row', save, { onError: () => 'fail' }), {
+      undoOn: [],
+    })
     await Promise.all([queue.work(save, { onError: () => 'dead-letter' }), saga.work()])
     const [job, run] = await Promise.all([queue.add(), saga.start(undefined, { id: 'a' })])
     await processes.sleep(2 * MINUTE)
