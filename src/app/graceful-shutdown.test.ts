@@ -80,7 +80,7 @@ test('dure.close does not wait for workers that are idle, wait for their signal,
     await dure.projection('p', { from: topic, version: 1, handle: () => {} }).run()
     for (let i = 0; i < 2; i++)
       dure.elect('e', ({ signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)))
-    await expect(dure.elect('fails', () => Promise.reject(new Error('bug'))).ended).rejects.toThrow('bug')
+    dure.elect('fails', () => Promise.reject(new Error('bug')))
     await sleep(1_000)
     const startMs = runtime.clock.monotonicMs()
     await dure.close()

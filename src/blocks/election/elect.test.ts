@@ -51,15 +51,38 @@ test('an unknown option is rejected', () =>
     expect(() => one.elect('a', () => 1, { onError: 5 as never })).toThrow('onError is 5')
   }))
 
-test('a function that throws ends the candidacy, or resigns if there is an onError', () =>
+test('a candidate whose function throws resigns, is degraded for a minute, and campaigns again', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const { dure } = start({ logger })
+    const lead = vi.fn().mockRejectedValueOnce(new Error('no printer'))
+    const candidate = dure.elect('a', lead)
+    await sleep(500)
+    expect([lead.mock.calls.length, candidate.isLeading]).toEqual([1, false])
+    await sleep(1_000)
+    expect([lead.mock.calls.length, candidate.isLeading]).toEqual([2, true])
+    expect(logger.entries).toMatchObject([{ message: expect.stringContaining('resigned') }])
+    expect((await dure.health()).workers).toMatchObject([{ kind: 'election', state: 'degraded' }])
+    await sleep(60_000)
+    expect((await dure.health()).workers).toMatchObject([{ state: 'running' }])
+    await candidate.close()
+    await candidate.ended
+  }))
+
+test('a candidate that may not campaign ends with that error', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure, store } = start({ logger: recordingLogger() })
+    vi.spyOn(store, 'lease').mockRejectedValue(new DureError('forbidden', 'no role'))
+    const refused = dure.elect('a', untilOver)
+    await expect(refused.ended).rejects.toThrow('no role')
+    expect((await dure.health()).workers).toMatchObject([{ kind: 'election', state: 'failed' }])
+    await expect(refused.close()).rejects.toThrow('no role')
+    expect((await dure.health()).workers).toEqual([])
+  }))
+
+test('onError receives the error of the function, and the next candidate leads', () =>
   inVirtualTime(async ({ start, retry }) => {
     const [one, two] = [start().dure, start().dure]
-    const broken = one.elect('a', () => Promise.reject(new Error('no printer')))
-    await expect(broken.ended).rejects.toThrow('no printer')
-    expect((await one.health()).workers).toMatchObject([{ kind: 'election', state: 'failed' }])
-    await expect(broken.close()).rejects.toThrow('no printer')
-    expect((await one.health()).workers).toEqual([])
-
     const told: unknown[] = []
     await using _first = one.elect('b', () => Promise.reject(new Error('no paper')), {
       onError: (error) => told.push(error),

@@ -20,8 +20,8 @@ import type { Namespace } from '../lock/waiter.ts'
 
 export interface ElectOptions {
   /**
-   * Receives the errors that the leader's function throws. This process then resigns, and campaigns again after a
-   * second. Without `onError`, such an error ends the candidacy, and `ended` rejects with it.
+   * Receives the errors that the leader's function throws, after this process has resigned. It also receives an error
+   * that prevents campaigning, such as a missing role, which is then retried instead of rejecting `ended`.
    */
   readonly onError?: ((error: unknown) => void) | undefined
 }
@@ -36,14 +36,16 @@ export const RESIGN = Symbol('resign')
 
 const RESIGN_PAUSE_MS = 1_000
 const OVERRUN_MS = 5_000
+/** How long a candidate is `degraded` after its function has thrown. */
+const DEGRADED_MS = 60_000
 
 /** A process that campaigns for leadership until it is closed. */
 export interface Candidate extends Closable {
   /** Whether this process is the leader, as far as it knows. */
   readonly isLeading: boolean
   /**
-   * Resolves when the candidate is closed. Rejects with an error that no `onError` received. If that rejection is not
-   * handled, Node.js ends the process.
+   * Resolves when the candidate is closed. Without `onError`, it rejects with an error that prevents campaigning, such
+   * as a missing role. If that rejection is not handled, Node.js ends the process.
    */
   readonly ended: Promise<void>
   /**
@@ -96,6 +98,7 @@ export function elect(
   /** Aborted when `close` stops waiting for the leader's function. */
   const abandoning = new AbortController()
   let termSignal: AbortSignal | undefined
+  let recovery: Timer | undefined
 
   const where = `election ${name}`
   const campaign =
@@ -111,7 +114,17 @@ export function elect(
   const reportOverrun = (): void => {
     const message = `${where}: the leader's function still runs ${OVERRUN_MS / 1_000} s after the leadership was lost, and this process cannot lead again until it returns: stop when lead.signal fires`
     logOf(context).warn({ event: 'handler-overrun', where }, message)
+    recovery?.cancel()
     campaign.degrade(new DureError('lease-lost', message))
+  }
+
+  const reportResignation = (error: unknown): void => {
+    const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
+    logOf(context).error({ event: 'handler-error', where, err: error }, message)
+    if (task !== undefined) return
+    campaign.degrade(error)
+    recovery?.cancel()
+    recovery = context.runtime.timer(DEGRADED_MS, () => campaign.restore())
   }
 
   const serveTerm = async (held: Held): Promise<void> => {
@@ -164,18 +177,16 @@ export function elect(
         const isFromFunction = task === undefined && held?.lease.signal.aborted === false
         if (signal.aborted || (hasCode(error, 'closed') && !isFromFunction)) return
         const delayMs = held === undefined ? campaign.failed(error) : RESIGN_PAUSE_MS
-        if (held !== undefined) {
-          const message = `${where}: the leader's handler threw, so this process resigned: ${errorText(error)}`
-          logOf(context).error({ event: 'handler-error', where, err: error }, message)
-        }
+        if (held !== undefined) reportResignation(error)
         // Like every worker, a candidate waits for the store's migration. `campaign` has reported it.
         const isPermanent = task === undefined && !hasCode(error, 'data-directory')
         if (held !== undefined || isPermanent) {
-          if (onError === undefined) {
+          // An error of a block's own function is a bug, which the next term would only repeat.
+          if (onError === undefined && (held === undefined || task !== undefined)) {
             campaign.stop(error)
             throw error
           }
-          const handled = onError(error)
+          const handled = onError?.(error)
           void callHook(context, { hook: 'onError', where }, () => handled)
         }
         await pause(context.runtime, delayMs, signal)
@@ -184,7 +195,9 @@ export function elect(
   }
 
   // If the election ends with an error, `dure.health()` keeps listing it as failed until the candidate is closed.
-  const ended = detached(run).then(() => void (task ?? campaign.close()))
+  const ended = detached(run)
+    .finally(() => recovery?.cancel())
+    .then(() => void (task ?? campaign.close()))
   let failure: { readonly error: unknown } | undefined
   const worker = closable(context, where, {
     owner: campaign,
