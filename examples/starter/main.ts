@@ -9,6 +9,9 @@ import { defineOrders, OutOfStock } from './orders.ts'
 
 const { DATABASE_URL: url, API_HOST = '127.0.0.1', PORT = '3000', CONSOLE_PORT = '3001' } = process.env
 const isDev = process.argv.includes('--dev')
+// A host may replace its disk at each deploy, and a second instance would not see the orders in it.
+if (!url && process.env.NODE_ENV === 'production')
+  throw new Error('NODE_ENV is production, but DATABASE_URL is not set: set it to your PostgreSQL database')
 const dure = await open(url ? { engine: postgres({ url }) } : { directory: './data' })
 console.log(`store    ${url ? 'PostgreSQL' : './data'}`)
 

@@ -117,6 +117,10 @@ describe.skipIf(process.platform === 'win32')('dure init', { timeout: 300_000 },
 
   test('its starter runs on a directory', () => servesOrders('npm start'))
 
+  test('its starter does not start in production without a database', async () => {
+    await expect(shell('NODE_ENV=production node main.ts')).rejects.toThrow('DATABASE_URL is not set')
+  })
+
   test.runIf(requirePostgres())(
     'its build runs on PostgreSQL, without the sources and the development packages',
     async () => {
