@@ -1,8 +1,23 @@
-import { text } from '../../foundation/bytes.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import { unescapeColons } from '../../foundation/resource-name.ts'
 import { blobStoreOf } from '../key-value/blob-keys.ts'
 import { RELAY_ELECTION } from './block-permissions.ts'
-import type { Access } from './permission.ts'
+import { type Access, allows } from './permission.ts'
+import { rolesOf } from './role.ts'
+
+/**
+ * Like `missingRole`, for a range. A scan over many names may start at any name, so the role for its first key is
+ * suggested only if it covers the whole range.
+ */
+export function missingRangeRole(from: Uint8Array, to: Uint8Array, access: Access): string | undefined {
+  const [space = ''] = text(from).split('\0')
+  const everyKeyspace = access === 'watch' ? 'watcher:*' : 'reader:*'
+  return [missingRole(from, access), missingRole(utf8(space), access), everyKeyspace].find(
+    (name) =>
+      name !== undefined &&
+      rolesOf([name]).some(({ permissions }) => permissions.some((one) => allows(one, access, from, to))),
+  )
+}
 
 /**
  * Returns the name of the role that would grant this access to a key, so that a `forbidden` error can suggest it.

@@ -1,7 +1,7 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { Caller, ForwardedCaller } from '../../../foundation/caller.ts'
 import type { GroupId, LeaseId } from '../../../foundation/ids.ts'
-import { missingRole } from '../../../ports/access/missing-role.ts'
+import { missingRangeRole, missingRole } from '../../../ports/access/missing-role.ts'
 import { type Access, allows, type Permission } from '../../../ports/access/permission.ts'
 import { type ClusterOperation, operations, type Role } from '../../../ports/access/role.ts'
 import { errorResponse } from '../../client/error-response.ts'
@@ -400,7 +400,10 @@ function roleFor(permission: RequiredPermission): string | undefined {
   const isPublishing =
     permission.kind === 'write' && permission.append !== undefined && isEventAppend(permission.append)
   const access = isPublishing ? 'append' : permission.kind === 'list' ? 'read' : permission.kind
-  const role = missingRole('from' in permission ? permission.from : permission.key, access)
+  const role =
+    'from' in permission
+      ? missingRangeRole(permission.from, permission.to, access)
+      : missingRole(permission.key, access)
   if (role === undefined || /^[\w+:./-]+$/.test(role)) return role
   // Suggest the role only if all its characters are safe in a shell: it contains a name that the refused user chose,
   // and an administrator may paste the suggested command.
