@@ -76,7 +76,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('up'), [
     ['dure up', 'five nodes in ./data/local'],
     ['dure up --nodes 3 --directory ./data/three --base-port 9000', 'a second cluster'],
-    ['dure up --import places.json --key "{country}/{name}"', 'start and import a file'],
+    ['dure up --import places.json --key "{id}"', 'start and import a file'],
     ['dure up -- node app.js', 'also run a program'],
   ])
     .description('run a local cluster until Ctrl-C')

@@ -102,7 +102,8 @@ test('an import restores, replaces or drops the TTLs of an export, and every oth
   await store.put(utf8('default\0a'), utf8('1'), { ttlMs: 5_000 })
   await store.put(utf8('default\0b'), utf8('2'), { lease: await store.lease({ ttlMs: 5_000 }) })
   const { stdout, stderr } = await run(['export'])
-  expect(stderr).toContain('leases are not exported: 1 key')
+  expect(stderr).toContain('omitted 1 key on a lease')
+  expect((await run(['export', '--format', 'csv'])).stdout).toContain('b,2')
   expect((await run(['export', '--format', 'csv'])).stderr).toContain('CSV omits the TTLs of 1 key')
   const ttlsAfter = async (lines: string, ...flags: string[]): Promise<unknown[]> => {
     await run(['import', '-', '--keyspace', 'copy', ...flags], lines)
@@ -112,10 +113,10 @@ test('an import restores, replaces or drops the TTLs of an export, and every oth
       .split('\n')
       .map((line) => JSON.parse(line).ttl_ms)
   }
-  expect(await ttlsAfter(stdout)).toEqual([5_000, undefined])
-  expect(await ttlsAfter(stdout.replace('5000', '1'))).toEqual([100, undefined])
-  expect(await ttlsAfter(stdout, '--ttl', '1m')).toEqual([60_000, 60_000])
-  expect(await ttlsAfter(stdout, '--drop-ttls')).toEqual([undefined, undefined])
+  expect(await ttlsAfter(stdout)).toEqual([5_000])
+  expect(await ttlsAfter(stdout.replace('5000', '1'))).toEqual([100])
+  expect(await ttlsAfter(stdout, '--ttl', '1m')).toEqual([60_000])
+  expect(await ttlsAfter(stdout, '--drop-ttls')).toEqual([undefined])
 })
 
 test.for([
@@ -164,6 +165,22 @@ test('a failed export leaves no file, keeps the old one, and prints no records',
   }
   expect(readdirSync(directory)).toEqual(['old.jsonl'])
   expect(readFileSync(old, 'utf8')).toBe('old')
+})
+
+test.for(['old.jsonl', 'old.csv'])('an export of a misspelled keyspace fails, and keeps %s', async (name) => {
+  await numbered(1)
+  const old = join(directory, name)
+  writeFileSync(old, 'old')
+  for (const args of [[old, '--overwrite'], [join(directory, `new-${name}`)], []]) {
+    const ran = await run(['export', ...args, '--keyspace', 'defualt'])
+    expect(ran).toEqual({ code: exitCodes.no, stdout: '', stderr: expect.stringContaining('--allow-empty') })
+  }
+  expect([readdirSync(directory), readFileSync(old, 'utf8')]).toEqual([[name], 'old'])
+  const allowed = await run(['export', old, '--overwrite', '--keyspace', 'defualt', '--allow-empty'])
+  expect([allowed.code, readFileSync(old, 'utf8')]).toEqual([
+    exitCodes.fine,
+    expect.not.stringContaining('old'),
+  ])
 })
 
 test('the scan has ended before a pipe gets its first byte', async () => {

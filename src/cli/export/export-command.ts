@@ -14,6 +14,7 @@ interface ExportFlags {
   readonly format?: 'jsonl' | 'csv' | 'tsv'
   readonly separator?: string
   readonly overwrite?: boolean
+  readonly allowEmpty?: boolean
 }
 
 export function addExportCommand(program: Command, context: CommandContext): void {
@@ -35,6 +36,7 @@ export function addExportCommand(program: Command, context: CommandContext): voi
     )
     .option('--separator <character>', 'cell separator of CSV, such as ";" (default: ",")', separator)
     .option('--overwrite', 'replace the file if it exists')
+    .option('--allow-empty', 'export a keyspace that has no keys, instead of failing')
     .action((file, own, command) => exportKeyspace(context, file ?? '-', own, command.optsWithGlobals()))
 }
 
@@ -47,7 +49,12 @@ async function exportKeyspace(
   const { keyspace } = options
   checkKeyspace(keyspace)
   const beganMs = performance.now()
-  const target = { file, separator: separatorOf(file, flags), overwrite: flags.overwrite === true }
+  const target = {
+    file,
+    separator: separatorOf(file, flags),
+    overwrite: flags.overwrite === true,
+    allowEmpty: flags.allowEmpty === true,
+  }
   const { records, isSnapshot, expiring, leased } = await runExport(context, target, options)
   const tookMs = performance.now() - beganMs
   const { stderr } = context.styles
@@ -56,13 +63,12 @@ async function exportKeyspace(
     context,
     `${stderr('good', 'exported')}  ${counted(records, 'record')} ${where} in ${formatDuration(tookMs)}`,
   )
-  if (records === 0) warn(context, `keyspace ${keyspace} has no keys; --keyspace selects another one`)
-  else if (!isSnapshot)
+  if (!isSnapshot)
     say(context, stderr('quiet', 'not a snapshot: writes made during the export may be missing'))
   if (expiring > 0 && target.separator !== undefined)
     warn(context, `CSV omits the TTLs of ${counted(expiring, 'key')}: export JSON Lines to keep them`)
   if (leased > 0)
-    warn(context, `leases are not exported: ${counted(leased, 'key')} will be permanent after an import`)
+    warn(context, `omitted ${counted(leased, 'key')} on a lease, which an import would make permanent`)
   // Print the JSON summary only if the export went to a file. On stdout, it would be read as one more record.
   if (options.json && file !== '-')
     await writeJson(context, { records, snapshot: isSnapshot, took_ms: Math.round(tookMs) })

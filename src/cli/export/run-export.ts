@@ -23,6 +23,7 @@ export interface ExportTarget {
   /** The CSV separator; undefined for JSON Lines. */
   readonly separator: string | undefined
   readonly overwrite: boolean
+  readonly allowEmpty: boolean
 }
 
 export interface Exported {
@@ -31,7 +32,7 @@ export interface Exported {
   readonly isSnapshot: boolean
   /** The number of keys with a TTL. */
   readonly expiring: number
-  /** The number of keys on a lease, which an export does not record. */
+  /** The number of keys on a lease that JSON Lines omits, because they would outlive their holders after an import. */
   readonly leased: number
 }
 
@@ -49,12 +50,13 @@ const SCAN_ATTEMPTS = 3
  */
 export async function runExport(
   context: CommandContext,
-  { file, separator, overwrite }: ExportTarget,
+  target: ExportTarget,
   options: GlobalOptions,
 ): Promise<Exported> {
+  const { file, separator, overwrite } = target
   const signal = context.shell.interrupted
   const scanInto = (lines: FileHandle) =>
-    withStore(context, options, 'export', (store) => writeLines(context, store, lines, options))
+    withStore(context, options, 'export', (store) => writeLines(context, store, lines, target, options))
   const spooled = (deliver: (chunks: Chunks) => Promise<void>) =>
     withSpool(async (spool) => {
       const exported = await scanInto(spool)
@@ -85,6 +87,7 @@ async function writeLines(
   context: CommandContext,
   store: KeyValueStore,
   lines: FileHandle,
+  { separator, allowEmpty }: ExportTarget,
   { keyspace, consistency, timeoutMs }: GlobalOptions,
 ): Promise<Exported> {
   const call = { timeoutMs, signal: context.shell.interrupted }
@@ -102,20 +105,22 @@ async function writeLines(
   for (let attempt = 1; ; attempt++) {
     let [records, expiring, leased] = [0, 0, 0]
     try {
-      for await (const entries of scanKeyspace(store, {
+      for await (const found of scanKeyspace(store, {
         ...call,
         keyspace,
         consistency,
         hasSiblings,
         read,
       })) {
+        const entries = separator === undefined ? found.filter(({ isLeased }) => !isLeased) : found
         await lines.appendFile(entries.map(entryLine).join(''))
         records += entries.length
         expiring += entries.filter(({ ttlMs }) => ttlMs !== undefined).length
-        leased += entries.filter(({ isLeased }) => isLeased).length
+        leased += found.length - entries.length
         progress.update(() => `exporting ${keyspace}  ${counted(records, 'record')}`)
       }
       progress.abandon()
+      if (records === 0 && !allowEmpty) throw nothingToExport(keyspace, leased)
       return { records, isSnapshot, expiring, leased }
     } catch (error) {
       progress.abandon()
@@ -128,6 +133,11 @@ async function writeLines(
       await lines.truncate(0)
     }
   }
+}
+
+function nothingToExport(keyspace: string, leased: number): DureError {
+  const found = `keyspace ${keyspace} has no keys${leased > 0 ? ' without a lease' : ''}, so nothing was written`
+  return new DureError('not-found', `${found}: select another one with --keyspace, or add --allow-empty`)
 }
 
 export const warn = (context: CommandContext, message: string): void =>

@@ -78,21 +78,44 @@ test('get, list and watch print the stored text with --json', async () => {
   expect(await printed('watch', '9007199254740993', '--from', from, '--limit', '1')).toContain(value)
 })
 
-test('several records with one key: both numbers are reported, with advice', async () => {
-  const text = '{"id":"a","n":1}\n{"id":"a","n":2}\n{"id":"a","n":3}\n{"id":"b","n":4}\n'
+const repeated = '{"id":"a","n":1}\n{"id":"b","n":2}\n{"id":"a","n":3}\n{"id":"a","n":4}\n'
+
+test.for([
+  [repeated, 'record 3 has the same key as record 1'],
+  ['id,n\na,1\n\nb,2\na,3\n', 'line 5 has the same key as line 2'],
+] as const)('a repeated key in %j fails the import, and replaces no record', async ([text, message]) => {
   const { code, stderr } = await importText(text)
-  expect(code).toBe(exitCodes.fine)
-  expect(stderr).toContain('imported  4 records of stdin')
-  expect(stderr).toContain('only 2 different keys')
-  expect(stderr).toContain('name more fields in --key')
-  expect(await stored()).toEqual(['a\t{"id":"a","n":3}', 'b\t{"id":"b","n":4}'])
-  expect(JSON.parse((await importText(text, '--json')).stdout)).toMatchObject({ records: 4, keys: 2 })
+  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining(message)])
+  expect(stderr).toContain('--keep-last')
+  expect(await stored()).toEqual([expect.stringMatching(/^a.*1/), expect.stringMatching(/^b.*2/)])
+})
+
+test('--keep-last keeps the last record of each key, and reports both numbers', async () => {
+  const { code, stderr, stdout } = await importText(repeated, '--keep-last', '--json')
+  expect([code, stderr]).toEqual([
+    exitCodes.fine,
+    expect.stringMatching(/^imported {2}4 records .* 2 keys\n$/),
+  ])
+  expect(JSON.parse(stdout)).toMatchObject({ records: 4, keys: 2 })
+  expect(await stored()).toEqual(['a\t{"id":"a","n":4}', 'b\t{"id":"b","n":2}'])
 })
 
 test.for(['', '\n\n', '[]'])('%j has no records, and that is a warning', async (text) => {
   const { code, stderr } = await importText(text)
   expect(code).toBe(exitCodes.fine)
   expect(stderr).toMatch(/^warning {3}stdin has no records: nothing was imported\n$/)
+})
+
+test.for([
+  ['{"id":"a","price":NaN}', 'it has NaN or Infinity'],
+  ['{"id":"a","price":-Infinity}', 'it has NaN or Infinity'],
+  ['{"id":"NaN","tags":["x"],}', 'it has a comma before a closing bracket'],
+  ['{"id":"a,}","pin":secret}', "(Unexpected token 's')"],
+] as const)('%s is refused: %s', async ([text, message]) => {
+  expect(await importText(text)).toMatchObject({
+    code: exitCodes.usage,
+    stderr: expect.stringContaining(message),
+  })
 })
 
 test('the records before an invalid one are written, and importing the corrected file adds the rest', async () => {

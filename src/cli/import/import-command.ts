@@ -21,6 +21,7 @@ interface ImportFlags extends FileOptions {
   readonly ttl?: number
   readonly dropTtls?: boolean
   readonly dropSiblings?: boolean
+  readonly keepLast?: boolean
 }
 
 export function addImportCommand(program: Command, context: CommandContext): void {
@@ -47,6 +48,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       ]),
     )
     .option('--encoding <name>', 'such as windows-1252 (default: UTF-8, or UTF-16 with a BOM)')
+    .option('--keep-last', 'accept records that share a key, and keep the last of them')
     .option('--ttl <duration>', 'time to live of every imported key, such as 30m or 7d', timeToLive)
     .option('--drop-ttls', 'ignore the TTLs in an export')
     .option('--drop-siblings', 'import only the first of the concurrent values of an exported key')
@@ -63,6 +65,10 @@ export function addImportCommand(program: Command, context: CommandContext): voi
     .option('--columns <name,...>', 'column names for a file without a header', (text) => text.split(','))
     .option('--allow-short-rows', 'treat cells that are missing at the end of a row as empty')
     .option('--literal-quotes', 'treat quotation marks as ordinary characters')
+    .option('--multiline-cells', 'accept a quoted cell whose lines each look like a row')
+    .addOption(
+      new Option('--totals <action>', 'what to do with rows that look like totals').choices(['skip', 'keep']),
+    )
     .action((file, own, command) => importFile(context, file, own, command.optsWithGlobals()))
 }
 
@@ -77,11 +83,6 @@ async function importFile(
   const source = { ...flags, concurrency, file, template: key, keyspace: options.keyspace, ttlMs: ttl }
   const result = await withStore(context, options, 'import', (store) => runImport(context, store, source))
   if (!options.json) return
-  const { records, keys, isExact, tookMs } = result
-  await writeJson(context, {
-    records,
-    keys,
-    ...(!isExact && { keys_estimated: true }),
-    took_ms: Math.round(tookMs),
-  })
+  const { records, keys, tookMs } = result
+  await writeJson(context, { records, keys, took_ms: Math.round(tookMs) })
 }

@@ -28,6 +28,7 @@ export interface ImportSource extends FileOptions {
   readonly ttlMs?: number | undefined
   readonly dropTtls?: boolean | undefined
   readonly dropSiblings?: boolean | undefined
+  readonly keepLast?: boolean | undefined
 }
 
 export interface ImportResult extends Imported {
@@ -43,7 +44,7 @@ export async function runImport(
   store: KeyValueStore,
   source: ImportSource,
 ): Promise<ImportResult> {
-  const { file, keyspace, concurrency, template, ttlMs, dropTtls, dropSiblings } = source
+  const { file, keyspace, concurrency, template, ttlMs, dropTtls, dropSiblings, keepLast } = source
   const signal = context.shell.interrupted
   checkKeyspace(keyspace)
   const key = template === undefined ? undefined : parseKeyTemplate(template)
@@ -94,6 +95,7 @@ export async function runImport(
       ttlMs,
       dropTtls,
       dropSiblings,
+      keepLast,
       patienceMs: PATIENCE_MS,
       signal,
       onProgress: (records) =>
@@ -134,18 +136,12 @@ function ignoreRefusal(error: unknown): void {
 }
 
 function summary({ styles }: CommandContext, name: string, result: ImportResult): string {
-  const { records, keys, isExact, tookMs } = result
+  const { records, keys, tookMs } = result
   if (records === 0)
     return `${styles.stderr('warn', 'warning')}   ${name} has no records: nothing was imported`
   const perSecond = formatCount((records / tookMs) * 1_000)
   const done = `${styles.stderr('good', 'imported')}  ${counted(records, 'record')} of ${name} in ${formatDuration(tookMs)} (${perSecond}/s)`
-  if (keys === records) return done
-  const found =
-    keys === 1
-      ? 'all of them have the same key'
-      : `they have only ${isExact ? '' : 'about '}${formatCount(keys)} different keys`
-  const advice = 'the last record of a key is kept. To keep all records, name more fields in --key'
-  return `${done}\n${styles.stderr('warn', 'warning')}   ${found}: ${advice}`
+  return keys === records ? done : `${done}, as ${counted(keys, 'key')}`
 }
 
 async function* readable(stream: Readable, signal: AbortSignal): AsyncGenerator<Uint8Array> {

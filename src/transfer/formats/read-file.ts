@@ -18,6 +18,8 @@ const TABLE_FLAGS: Readonly<Record<keyof TableOptions, string>> = {
   columns: '--columns',
   allowShortRows: '--allow-short-rows',
   literalQuotes: '--literal-quotes',
+  multilineCells: '--multiline-cells',
+  totals: '--totals',
 }
 
 /** The format is detected from at most this many bytes. */

@@ -47,7 +47,7 @@ test.for([
   ['a,b\n1,2', '"a" is unexpected at the start'],
   ['{"a":1}\nb', '"b" is unexpected after record 1'],
   ['{"a":1}\n{a:2}', 'record 2 is not JSON'],
-  ['{\n"a": NaN\n}', `record 1 is not JSON (Unexpected token 'N', "***" is not valid JSON)`],
+  ['{\n"a": NaN\n}', `record 1 is not JSON (it has NaN or Infinity`],
 ] as const)('%j: %s', async ([text, reason]) => {
   await expect(read(text)).rejects.toThrow(reason)
 })

@@ -155,9 +155,7 @@ class Scanner {
       const record = JSON.parse(json)
       return { record, json: /[\r\n]/.test(json) ? compactJson(json) : json, number }
     } catch (error) {
-      // Remove the line and column from V8's message: they are relative to the record, not to the file.
-      const problem = (error as Error).message.replace(/ \(line .*\)$/, '').replaceAll(/\s+/g, ' ')
-      return this.#refuse(`record ${number} is not JSON (${problem})`)
+      return this.#refuse(`record ${number} is not JSON (${syntaxProblem(json, error as Error)})`)
     }
   }
 
@@ -192,3 +190,12 @@ class Scanner {
 }
 
 const decoder = new TextDecoder('utf-8')
+
+/** Names the usual mistakes of other programs and of editing by hand. For the rest, it has V8's message. */
+function syntaxProblem(json: string, { message }: Error): string {
+  const withoutStrings = json.replaceAll(/\\./gs, '').replaceAll(/"[^"]*"/g, '""')
+  if (/\b(NaN|Infinity)\b/.test(withoutStrings)) return 'it has NaN or Infinity: write null, or a string'
+  if (/,\s*[}\]]/.test(withoutStrings)) return 'it has a comma before a closing bracket: remove the comma'
+  // The line and column are relative to the record, not to the file. The excerpt would quote the user's values.
+  return message.replace(/ \(line .*\)$|, (\.\.\.)?".* is not valid JSON$/s, '')
+}

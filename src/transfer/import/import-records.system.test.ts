@@ -12,6 +12,7 @@ import { importTarget } from './import-target.ts'
 import { parseKeyTemplate } from './key-template.ts'
 
 const options = { key: parseKeyTemplate('{id}'), keyspace: 'default', concurrency: 256, patienceMs: 1_000 }
+const keepLast = { ...options, keepLast: true }
 
 async function* numbered(
   count: number,
@@ -51,7 +52,7 @@ test('the last of several records with one key wins, even if batches commit out 
   await importRecords(
     store,
     numbered(2_000, (i) => i % 150),
-    options,
+    keepLast,
   )
   const found = await contents(inner)
   expect(found['0']).toEqual({ id: 0, i: 1_950 })
@@ -68,7 +69,7 @@ test('records with the same key share a write, and do not delay other records', 
     },
   })
   const pairs = numbered(640, (i) => `user-${Math.floor(i / 2)}`)
-  expect(await importRecords(store, pairs, options)).toEqual({ records: 640, keys: 320, isExact: true })
+  expect(await importRecords(store, pairs, keepLast)).toEqual({ records: 640, keys: 320 })
   // Allow one extra commit, because two records with the same key may fall into different batches.
   expect(commits).toBeLessThanOrEqual(320 / 64 + 1)
   expect((await contents(inner))['user-7']).toEqual({ id: 'user-7', i: 15 })

@@ -9,8 +9,8 @@ import { type Entry, parseEntryLine } from '../formats/entry-line.ts'
 import type { FileRecord } from '../formats/read-records.ts'
 import { BatchSender } from './batch-sender.ts'
 import { type ImportTarget, plainTarget } from './import-target.ts'
-import { KeyCounter } from './key-counter.ts'
 import type { KeyTemplate } from './key-template.ts'
+import { SeenKeys } from './seen-keys.ts'
 import { stoppedImport } from './stopped-import.ts'
 import { type Write, WriteQueue } from './write-queue.ts'
 
@@ -30,6 +30,8 @@ export interface ImportOptions {
   readonly dropTtls?: boolean | undefined
   /** Keeps only the first of a key's concurrent values. */
   readonly dropSiblings?: boolean | undefined
+  /** Accepts records that share a key, and keeps the last of them. */
+  readonly keepLast?: boolean | undefined
   /** How long to keep retrying while no write succeeds. */
   readonly patienceMs: number
   readonly onProgress?: (imported: number) => void
@@ -38,10 +40,8 @@ export interface ImportOptions {
 
 export interface Imported {
   readonly records: number
-  /** Number of distinct keys. Less than `records` if some records share a key. */
+  /** Number of distinct keys. Less than `records` only with `keepLast`. */
   readonly keys: number
-  /** Whether `keys` was counted, not estimated from a sample. */
-  readonly isExact: boolean
 }
 
 /** Limits of one commit: large enough to amortize its cost, and small enough to keep several in flight. */
@@ -51,12 +51,12 @@ const BATCH_BYTES_MAX = 256 << 10
 const WAITING_BYTES_MAX = 4 << 20
 
 /**
- * Writes records to a keyspace concurrently. If several have the same key, the last one wins. Honors the store's
- * `retryAfterMs` and retries transient errors, which is safe because writing a record is idempotent.
+ * Writes records to a keyspace concurrently. Honors the store's `retryAfterMs` and retries transient errors, which is
+ * safe because writing a record is idempotent.
  *
- * Throws the first error that cannot be retried. For an unusable record, it writes all earlier records and then throws
- * `invalid` with the record's number. Every error says how many records were written; its `outcome` is `failed` only if
- * none were.
+ * Throws the first error that cannot be retried. For an unusable record, or one that repeats a key without `keepLast`,
+ * it writes all earlier records and then throws `invalid` with the record's number. Every error says how many records
+ * were written; its `outcome` is `failed` only if none were.
  */
 export async function importRecords(
   store: KeyValueStore,
@@ -76,12 +76,14 @@ export async function importRecords(
     partitionOf: target.partitionOf,
   })
   const sender = new BatchSender(target.write, queue, { ...options, batchesMax })
-  const counter = new KeyCounter()
+  using seen = new SeenKeys()
   let unreadable: unknown
   try {
     for await (const record of records) {
       const write = toWrite(record, target, options)
-      counter.add(write.key)
+      const { key } = write.operation
+      if (!seen.add(key, record.line ?? record.number) && !options.keepLast)
+        throw repeatedKey(record, seen.positionOf(key), options)
       queue.add(write)
       while (queue.isDue) await sender.send()
       while (queue.waitingBytes > WAITING_BYTES_MAX) await sender.oneDone()
@@ -95,7 +97,17 @@ export async function importRecords(
   await sender.finish()
   const failure = sender.failure ?? unreadable
   if (failure !== undefined) throw stoppedImport(failure, sender)
-  return { records: sender.written, keys: counter.keys, isExact: counter.isExact }
+  return { records: sender.written, keys: seen.count }
+}
+
+const placeOf = ({ line, number }: FileRecord, position = line ?? number): string =>
+  `${line === undefined ? 'record' : 'line'} ${position}`
+
+function repeatedKey(record: FileRecord, firstPosition: number, { key }: ImportOptions): DureError {
+  const found = `${placeOf(record)} has the same key as ${placeOf(record, firstPosition)}, and would replace it`
+  const toKeepBoth =
+    key === undefined ? 'remove one of them' : 'name more fields in --key, and delete the keys written so far'
+  return new DureError('invalid', `${found}: ${toKeepBoth}, or use dure import --keep-last`)
 }
 
 function toWrite(record: FileRecord, target: ImportTarget, options: ImportOptions): Omit<Write, 'records'> {
@@ -123,8 +135,7 @@ function toWrite(record: FileRecord, target: ImportTarget, options: ImportOption
     return { key: Buffer.from(key).toString('latin1'), operation, siblings }
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    const where = record.line === undefined ? `record ${record.number}` : `line ${record.line}`
-    throw new DureError('invalid', `${where}: ${error.message}`, { cause: error })
+    throw new DureError('invalid', `${placeOf(record)}: ${error.message}`, { cause: error })
   }
 }
 

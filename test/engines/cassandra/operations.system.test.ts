@@ -396,7 +396,9 @@ describe.runIf(jars)('operating on one node of a real Cassandra', { timeout: 300
     test('imports a file, and exports it again', async () => {
       const file = join(directory, 'users.csv')
       writeFileSync(file, ['id,name', ...numbered(100).map((id) => `${id},old`), '0000,new'].join('\n'))
-      expect(await onCassandra('import', file, '--key', '{id}', '--keyspace', 'users')).toMatchObject({
+      expect(
+        await onCassandra('import', file, '--key', '{id}', '--keyspace', 'users', '--keep-last'),
+      ).toMatchObject({
         code: 0,
       })
       expect(await exported('users')).toMatchObject(

@@ -33,6 +33,11 @@ test.for<readonly [string, string | Uint8Array, string?]>([
   ['trailing separators', table.replace('born', 'born,,').replace('2024', '2024,,,')],
   ['padding', table.replaceAll(',', ', ')],
   ['a repeated header', table.replace('\n8', '\n\ufeffid,name,born\n8')],
+  ['a formula that keeps leading zeros', table.replace('007', '="007"')],
+  ['a quoted formula that keeps leading zeros', table.replace('007', '"=""007"""')],
+  ['a comment above the header', `# Exported: 2024-05-01\n${table}`],
+  ['a header of two rows', `Member,,Dates\n${table}`],
+  ['a total', `${table}Total,2,\n`, '--totals skip'],
   ['no header', table.slice(table.indexOf('\n') + 1), '--columns id,name,born'],
   ['short rows', table.replace('c",', 'c"'), '--allow-short-rows'],
 ])('a table with %s gives the same strings', async ([_, text, flags]) => {
@@ -46,16 +51,35 @@ test('duplicate and empty headers get distinct names, with a warning', async () 
   expect(stderr).toContain('column 1 has no name')
 })
 
-test('flags match a column in another case, and a total gets a warning', async () => {
-  const { values, stderr } = await imported('ID,Price\n1,2\nTotal,2', '--types price=number')
-  expect(values[0]).toBe('{"ID":"1","Price":2}')
-  expect(stderr).toContain('line 3 looks like a total')
+test('flags match a column in another case', async () => {
+  expect((await imported('ID,Price\n1,2', '--types price=number')).values).toEqual(['{"ID":"1","Price":2}'])
 })
 
-test('--header-line accepts a record that looks like a header, and a formula gets a warning', async () => {
-  const { values, stderr } = await imported('id,a\nid,="008"', '--header-line 1')
-  expect(values).toEqual([JSON.stringify({ id: 'id', a: '="008"' })])
-  expect(stderr).toContain('line 2 has the formula ="008"')
+test.for(['Total,,3', 'Grand Total:,,3', 'East Total,1,3 €', ',Summe,"3,0"', '합계,,3', 'TOTAL,3'])(
+  'the row %j stops the import, or is skipped',
+  async (total) => {
+    const text = `id,name,n\n1,a,1\n${total}\n2,b,2\n`
+    const { code, stderr, values } = await imported(text)
+    expect([code, values.length]).toEqual([exitCodes.usage, 1])
+    expect(stderr).toContain('line 3 of stdin looks like a total')
+    expect(await imported(text, '--totals skip')).toMatchObject({
+      code: exitCodes.fine,
+      values: { length: 2 },
+    })
+  },
+)
+
+test.for([
+  ['Total,,3', '--totals keep'],
+  ['Total,Paris,3', ''],
+  ['Total Recall,,1990', ''],
+])('the row %j is a record %s', async ([row, flags]) => {
+  expect((await imported(`id,name,n\n${row}`, flags)).values).toHaveLength(1)
+})
+
+test('--header-line accepts a record that looks like a header, and other formulas stay text', async () => {
+  const { values } = await imported('id,a\nid,="a"&"b"', '--header-line 1')
+  expect(values).toEqual([JSON.stringify({ id: 'id', a: '="a"&"b"' })])
 })
 
 test('requested types keep every digit', async () => {
@@ -77,6 +101,9 @@ test.for<readonly [string | Uint8Array, string, string?]>([
   ['id,May,EUR\nid,a,\n1,2,', 'ambiguous, line 1 or line 2'],
   ['id,id\n1,2', '--key is ambiguous'],
   ['id,a\r\n1,"x\r\ny"\r\n2,3,4', 'line 4 of stdin has 3 cells, but the header has 2'],
+  ['id,a\n,$\n1,2', 'line 2: the key is empty'],
+  ['```csv\nid,a\n1,2\n```', 'line 4 of stdin has 1 cell'],
+  ['id,a\n1,(7.75)', '"(7.75)" is not a number', '--types a=number'],
   ['id,a\n1,2\nTotal: 1', 'line 3 of stdin has 1 cell'],
   ['id,a\n1,2\n2,"x\n3,y', 'line 3 of stdin starts a row that does not end'],
   ['id,a\n1,"x\n2,"y"\n', 'line 2 of stdin has a quoted cell with text after'],
@@ -99,15 +126,18 @@ test.for([
   'id\tn\n1\t"\n2\t"\n3\tx\n',
   'id,n,m\r\n1,",a\r\n2,x,b\r\n\r\n3,",c\r\n',
   'n\tid\n"\t1\n"\t2\nx\t3\n',
-])('ditto marks that merge the rows of %j get a warning', async (text) => {
-  expect((await imported(text)).stderr).toMatch(/warning +line 2 has a quoted cell .* --literal-quotes/)
+])('ditto marks that merge the rows of %j stop the import', async (text) => {
+  expect((await imported(text)).stderr).toMatch(
+    /error +line 2 of stdin has a quoted cell .* --literal-quotes/,
+  )
+  expect((await imported(text, '--multiline-cells')).stderr).not.toContain('seems to contain')
   const { values, stderr } = await imported(text, '--literal-quotes')
   expect(values).toHaveLength(3)
   expect(stderr).not.toContain('warning')
 })
 
 test.for([table, 'id,address,n\n1,"1 Main St\nSalem, OR",2\n', 'id\n"a\nb"\n'])(
-  'the multi-line cell in %j gets no warning',
+  'the multi-line cell in %j needs no flag',
   async (text) => {
     expect((await imported(text)).stderr).not.toContain('--literal-quotes')
   },

@@ -6,6 +6,7 @@ import { cellJson } from './cell-types.ts'
 import { columnName, columnsNamed, findLayout, type Layout, repeatsHeader } from './find-layout.ts'
 import { type Row, readRows } from './read-rows.ts'
 import type { CellType, TableSource } from './table-options.ts'
+import { looksLikeTotal } from './total-row.ts'
 
 interface Column {
   readonly name: string
@@ -41,10 +42,8 @@ export async function* readTable(
   const columns = columnsOf(header, source)
   const unnamed = new Set(columns.filter(({ isUnnamed }) => isUnnamed))
   const repeats = { count: 0, firstLine: 0 }
+  const totals = { count: 0, firstLine: 0 }
   const cellSource = { ...source, separator: layout.separator }
-  let last: Row | undefined
-  let formula: string | undefined
-  let hasMergedRows = false
   let number = 0
   for await (const row of readRows(all, name, layout)) {
     if (row.line <= headerLine) continue
@@ -52,12 +51,20 @@ export async function* readTable(
       if (repeats.count++ === 0) repeats.firstLine = row.line
       continue
     }
-    if (!hasMergedRows && looksLikeMergedRows(row, columns, layout)) {
-      hasMergedRows = true
-      warn(
-        `line ${row.line} has a quoted cell that seems to contain later rows, which are not imported as records: if its quotation marks are ordinary characters, such as ditto marks, import again with --literal-quotes`,
-      )
+    if (source.totals !== 'keep' && looksLikeTotal(row)) {
+      if (source.totals === undefined)
+        throw new DureError(
+          'invalid',
+          `line ${row.line} of ${name} looks like a total: add --totals skip to leave out such rows, or --totals keep to import them`,
+        )
+      if (totals.count++ === 0) totals.firstLine = row.line
+      continue
     }
+    if (!source.multilineCells && looksLikeMergedRows(row, columns, layout))
+      throw new DureError(
+        'invalid',
+        `line ${row.line} of ${name} has a quoted cell that seems to contain later rows: add --literal-quotes if its quotation marks are ordinary characters, such as ditto marks, or --multiline-cells if it is one cell`,
+      )
     checkWidth(row, columns, layout, source)
     for (const column of unnamed) {
       const at = columns.indexOf(column)
@@ -65,22 +72,10 @@ export async function* readTable(
       warn(`column ${at + 1} has no name in the header, so it is imported as "${column.name}"`)
       unnamed.delete(column)
     }
-    if (formula === undefined) {
-      // Detect cells such as `="007"`, a formula that some programs write so that a spreadsheet keeps leading zeros.
-      formula = row.cells.find((cell) => /^=".*"$/.test(cell))
-      if (formula !== undefined)
-        warn(
-          `line ${row.line} has the formula ${formula.slice(0, 60)}; such cells are imported as written, with the = and the quotation marks`,
-        )
-    }
-    last = row
     yield toRecord(row, ++number, columns, cellSource)
   }
-  if (
-    last !== undefined &&
-    /^(grand )?(totals?|sum):?$/i.test(last.cells.find((cell) => cell !== '')!.trim())
-  )
-    warn(`line ${last.line} looks like a total, and was imported as a record: if it is one, delete its key`)
+  if (totals.count > 0)
+    warn(`skipped rows that look like totals: ${totals.count}, from line ${totals.firstLine}`)
   if (repeats.count > 0)
     warn(`skipped rows that repeat the header: ${repeats.count}, from line ${repeats.firstLine}`)
 }
@@ -161,6 +156,9 @@ function checkWidth(
   throw new DureError('invalid', `line ${line} of ${source.name} has ${found}: ${advice}`)
 }
 
+/** The text of a cell such as `="007"`, which some programs write so that a spreadsheet keeps leading zeros. */
+const withoutFormula = (cell: string): string => /^="([^"]*)"$/.exec(cell)?.[1] ?? cell
+
 function toRecord(
   { cells, line }: Row,
   number: number,
@@ -172,7 +170,7 @@ function toRecord(
   const record: Record<string, string> = Object.create(null)
   const members: string[] = []
   for (const [at, { name, type, isUnnamed, keyFields }] of columns.entries()) {
-    const cell = cells[at] ?? ''
+    const cell = source.literalQuotes ? (cells[at] ?? '') : withoutFormula(cells[at] ?? '')
     if (isUnnamed && cell === '') continue
     for (const field of keyFields) record[field] = cell
     try {

@@ -11,6 +11,10 @@ export interface TableOptions {
   readonly columns?: readonly string[] | undefined
   readonly allowShortRows?: boolean | undefined
   readonly literalQuotes?: boolean | undefined
+  /** Accepts a quoted cell whose lines each look like a row. */
+  readonly multilineCells?: boolean | undefined
+  /** What to do with rows that look like totals. By default, they are refused. */
+  readonly totals?: 'skip' | 'keep' | undefined
 }
 
 export interface TableSource extends TableOptions {
