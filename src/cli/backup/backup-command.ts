@@ -36,7 +36,7 @@ export function addBackupCommand(program: Command, context: CommandContext): voi
     .description('write a consistent snapshot of a store to a file')
     .option(
       '--allow-incomplete',
-      'if replicas are down, back up what is reachable and record what is missing',
+      'if replicas are down, back up what is reachable and record what is missing; with --verify, accept such a backup',
     )
     .option('--force', 'overwrite the file if it exists')
     .option('--http <host:port,...>', 'HTTP addresses of the nodes to back up from', addressList)
@@ -44,7 +44,7 @@ export function addBackupCommand(program: Command, context: CommandContext): voi
     .option('--verify', 'verify an existing backup instead of taking one')
     .action((file: string, own: BackupOptions, command) =>
       own.verify === true
-        ? verify(context, file, command.optsWithGlobals())
+        ? verify(context, file, own, command.optsWithGlobals())
         : backup(context, file, own, command.optsWithGlobals()),
     )
 }
@@ -122,7 +122,12 @@ function passphraseIn(env: NodeJS.ProcessEnv): string {
   )
 }
 
-async function verify(context: CommandContext, file: string, options: GlobalOptions): Promise<void> {
+async function verify(
+  context: CommandContext,
+  file: string,
+  own: BackupOptions,
+  options: GlobalOptions,
+): Promise<void> {
   let found: BackupSummary
   try {
     found = await verifyBackup(file, context.shell.interrupted, context.shell.env[PASSPHRASE])
@@ -132,6 +137,8 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
     if (options.json) return writeJson(context, { valid: false, message: error.message })
     return say(context, `${context.styles.stderr('bad', 'corrupt')}  ${error.message}`)
   }
+  const isComplete = found.contents.missing.length === 0
+  if (!isComplete && !own.allowIncomplete) context.exitCode = exitCodes.no
   if (options.json) return writeJson(context, { valid: true, ...json(found) })
   const { header, trailer, sizeBytes, contents } = found
   const { voters, learners } = header.membership
@@ -147,8 +154,9 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
     ].join('\n'),
   )
   warnOfMissing(context, contents)
-  const lacks = contents.missing.length > 0 ? ': the file is undamaged, but lacks the data named above' : ''
-  say(context, `${context.styles.stderr('good', 'verified')}${lacks}`)
+  const { stderr } = context.styles
+  if (isComplete) return say(context, stderr('good', 'verified'))
+  say(context, `${stderr('bad', 'incomplete')}  the file is undamaged, but lacks the data named above`)
 }
 
 const json = ({ header, trailer, sizeBytes, contents }: BackupSummary) => ({

@@ -4,7 +4,7 @@ import { counted, formatCount } from '../../foundation/text/counted.ts'
 import { isCurrentFormat } from '../../ports/key-value/store-format.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
-import { contentsJson, contentsText, warnOfMissing } from '../copy/show-contents.ts'
+import { contentsJson, contentsText, requireComplete, warnOfMissing } from '../copy/show-contents.ts'
 import { resumables, showPaused } from '../copy/show-paused.ts'
 import { nextStep, type TargetOptions, targetOf, withTargetOptions } from '../copy/target-options.ts'
 import { exitCodeOf } from '../exit-code.ts'
@@ -14,6 +14,7 @@ import { secretUrl } from '../parse/arguments.ts'
 
 interface RestoreOptions extends TargetOptions {
   readonly into: string
+  readonly allowIncomplete?: boolean
 }
 
 export function addRestoreCommand(program: Command, context: CommandContext): void {
@@ -25,6 +26,7 @@ export function addRestoreCommand(program: Command, context: CommandContext): vo
   ])
     .description('create a new store from a backup')
     .requiredOption('--into <store>', 'an empty directory, postgres://… or env:NAME', secretUrl(context))
+    .option('--allow-incomplete', 'restore a backup that lacks some data')
   withTargetOptions(command).action((file: string, own: RestoreOptions) =>
     restore(context, file, own, command.optsWithGlobals()),
   )
@@ -39,7 +41,7 @@ async function restore(
   const target = targetOf('--into', own.into, options)
   if (target.kind === 'postgres') {
     const { runPostgresRestore } = await import('../copy/run-transfer.ts')
-    return runPostgresRestore(context, file, target, options)
+    return runPostgresRestore(context, file, target, { ...options, allowIncomplete: own.allowIncomplete })
   }
   const { stderr } = context.styles
   const beganMs = performance.now()
@@ -52,11 +54,13 @@ async function restore(
     shape: target.shape,
     passphrase: context.shell.env[PASSPHRASE],
     signal: context.shell.interrupted,
-    onVerified: ({ header, trailer, sizeBytes }) =>
+    onVerified: ({ header, trailer, sizeBytes, contents }) => {
+      requireComplete(contents, own.allowIncomplete)
       say(
         context,
         `${stderr('good', 'verified')}  ${formatBytes(sizeBytes)}, ${formatCount(trailer.rows)} rows of cluster ${header.clusterId}, taken ${new Date(header.createdAtMs).toISOString()}`,
-      ),
+      )
+    },
     onDiskFailure: (error) => {
       say(context, `${stderr('bad', 'error')}  ${error.message}; nothing was left in ${own.into}`)
       process.exit(exitCodeOf(error))

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
-import { parseAddress } from '../../transfer/copy/addresses.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { parseAddress, type StoreAddress } from '../../transfer/copy/addresses.ts'
 import type { CommandContext } from '../command-context.ts'
 import { copyKeyspace, isKeyspaceCopy } from '../keyspace/copy-keyspace.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -18,6 +19,7 @@ interface CopyCommandOptions extends GlobalOptions, TargetOptions {
   readonly waitMs: number
   readonly allowConnected?: boolean
   readonly seal?: boolean
+  readonly rehearsal?: boolean
   readonly unseal?: boolean
   readonly force?: boolean
 }
@@ -27,6 +29,7 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
     ['dure copy --from ./data --to postgres://app@127.0.0.1/shop', 'from one process to PostgreSQL'],
     ['dure copy --from postgres://app@127.0.0.1/shop --to ./new', 'then: dure up --directory ./new'],
     ['dure copy --from env:OLD_URL --to env:NEW_URL --seal', 'from PostgreSQL, while programs still run'],
+    ['dure copy --from env:OLD_URL --to ./trial --rehearsal', 'the PostgreSQL source stays open'],
     ['dure copy --from http://10.0.0.5:8080 --to ./data --embedded', 'from a cluster to one process'],
     ['dure copy --from etcd://10.0.0.5:2379 --to ./new --nodes 3', 'from etcd to a cluster'],
     ['dure copy --keyspace carts --to-keyspace carts-2', 'into another kind of keyspace, in the same store'],
@@ -51,7 +54,8 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
       20_000,
     )
     .option('--allow-connected', 'copy although programs are connected; a write still fails the copy')
-    .option('--seal', 'first seal a PostgreSQL source, so that no program can use it any more')
+    .option('--seal', 'seal a PostgreSQL source although programs still use it')
+    .option('--rehearsal', 'leave a PostgreSQL source open, instead of sealing it')
     .option('--unseal', 'copy nothing, and open the sealed store of --from again')
     .option('--force', 'with --unseal: also if the copy has finished')
     .action(() =>
@@ -68,6 +72,7 @@ async function copy(context: CommandContext, options: CopyCommandOptions): Promi
   }
   if (options.dropTtls) throw new DureError('invalid', '--drop-ttls applies only to --to-keyspace: omit it')
   const from = parseAddress('--from', options.from)
+  checkSealFlags(from, options)
   const target = targetOf('--to', options.to, options)
   // Imported lazily, because it loads the storage engines.
   const { runCopy } = await import('./run-transfer.ts')
@@ -75,10 +80,30 @@ async function copy(context: CommandContext, options: CopyCommandOptions): Promi
 }
 
 async function unseal(context: CommandContext, options: CopyCommandOptions): Promise<void> {
-  if (options.from === undefined || options.to !== undefined || options.seal) {
+  if (options.from === undefined || options.to !== undefined || options.seal || options.rehearsal) {
     const example = 'dure copy --from postgres://app@127.0.0.1/shop --unseal'
-    throw new DureError('invalid', `--unseal needs --from, without --to and --seal, for example: ${example}`)
+    throw new DureError(
+      'invalid',
+      `--unseal needs --from, without --to, --seal and --rehearsal, for example: ${example}`,
+    )
   }
+  const from = parseAddress('--from', options.from)
+  checkSealFlags(from, options)
   const { unsealSource } = await import('./seal-source.ts')
-  await unsealSource(context, parseAddress('--from', options.from), options)
+  await unsealSource(context, from, options)
+}
+
+function checkSealFlags(from: StoreAddress, options: CopyCommandOptions): void {
+  const [flag, other] = (['seal', 'rehearsal', 'unseal'] as const).filter((name) => options[name])
+  if (other !== undefined) refuseArgument(`--${flag} and --${other} contradict each other`, 'use one of them')
+  if (from.kind !== 'postgres' && flag !== undefined)
+    refuseArgument(
+      `--${flag} applies only to a PostgreSQL source`,
+      'omit it, and stop the programs that use the source before you copy it',
+    )
+  if (from.kind === 'postgres' && flag === undefined && options.allowConnected)
+    refuseArgument(
+      'the copy seals its source, which also stops the programs that --allow-connected accepts',
+      'add --seal to stop them, or --rehearsal to leave the source open',
+    )
 }

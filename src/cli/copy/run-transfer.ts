@@ -19,7 +19,7 @@ import { exitCodeOf } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { Progress } from '../output/progress.ts'
 import { openSeal, unsealCommand } from './seal-source.ts'
-import { contentsJson, warnOfMissing } from './show-contents.ts'
+import { contentsJson, requireComplete, warnOfMissing } from './show-contents.ts'
 import { resumables, showPaused } from './show-paused.ts'
 import { nextStep } from './target-options.ts'
 
@@ -27,6 +27,7 @@ interface RunOptions extends GlobalOptions, Pick<SourceOptions, 'fromSchema' | '
   readonly waitMs: number
   readonly allowConnected?: boolean
   readonly seal?: boolean
+  readonly rehearsal?: boolean
 }
 
 export async function runCopy(
@@ -35,15 +36,10 @@ export async function runCopy(
   target: Target,
   options: RunOptions,
 ): Promise<void> {
-  if (options.seal) return runSealedCopy(context, from, target, options)
+  if (from.kind === 'postgres' && !options.rehearsal) return runSealedCopy(context, from, target, options)
   const report = new Report(context, target, options)
   const transferred = await transfer(context, from, report, options, copyStore)
-  const advice = [
-    'The source still has all its data. Do not use both stores: each would run the same jobs.',
-    ...(from.kind === 'postgres'
-      ? ['A copy with --seal enforces that: no program can use its source afterwards.']
-      : []),
-  ].join('\n')
+  const advice = 'The source still has all its data. Do not use both stores: each would run the same jobs.'
   await report.summary('copied', from.name, transferred, { advice })
 }
 
@@ -53,7 +49,7 @@ async function runSealedCopy(
   target: Target,
   options: RunOptions,
 ): Promise<void> {
-  await using seal = await openSeal('--seal', from, options)
+  await using seal = await openSeal(from, options)
   const sealNote = (): string => {
     if (seal.state === undefined) return ''
     const { destination, hasMoved } = seal.state
@@ -67,6 +63,7 @@ async function runSealedCopy(
     sealAndCopy(source, sink, {
       ...copying,
       seal,
+      fencesPrograms: options.seal === true,
       destination: destinationOf(target),
       onSealed: () => report.line('good', 'sealed', `${seal.name}: its programs can no longer read or write`),
       onLeasesLeft: (leftMs) =>
@@ -131,11 +128,12 @@ export async function runPostgresRestore(
   context: CommandContext,
   file: string,
   target: PostgresTarget,
-  options: GlobalOptions,
+  options: GlobalOptions & { readonly allowIncomplete: boolean | undefined },
 ): Promise<void> {
   const { env, interrupted: signal } = context.shell
   const report = new Report(context, target, options)
   const { header, contents } = await verifyBackup(file, signal, env[PASSPHRASE])
+  requireComplete(contents, options.allowIncomplete)
   const chunks = () => readBackup(file, signal, env[PASSPHRASE])
   const transferred = await report.filling(async (sink) => {
     const survey = await Survey.of(chunks(), (rows) => report.progress('reading', rows))

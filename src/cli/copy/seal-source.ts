@@ -1,3 +1,4 @@
+import { assert } from '../../foundation/assert.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { shellQuote } from '../../foundation/text/shell-quote.ts'
 import type { StoreAddress } from '../../transfer/copy/addresses.ts'
@@ -9,10 +10,9 @@ interface SealOptions {
   readonly fromSchema?: string
 }
 
-export function openSeal(flag: string, from: StoreAddress, { fromSchema }: SealOptions): Promise<SourceSeal> {
-  if (from.kind === 'postgres') return SourceSeal.open({ url: from.url, schema: fromSchema ?? 'dure' })
-  const advice = 'omit it, and stop the programs that use the source before you copy it'
-  throw new DureError('invalid', `${flag} applies only to a PostgreSQL source: ${advice}`)
+export function openSeal(from: StoreAddress, { fromSchema }: SealOptions): Promise<SourceSeal> {
+  assert(from.kind === 'postgres', 'only a PostgreSQL source has a seal')
+  return SourceSeal.open({ url: from.url, schema: fromSchema ?? 'dure' })
 }
 
 /** The command that opens a sealed source again. */
@@ -27,7 +27,7 @@ export async function unsealSource(
   from: StoreAddress,
   options: GlobalOptions & SealOptions & { readonly force?: boolean },
 ): Promise<void> {
-  await using seal = await openSeal('--unseal', from, options)
+  await using seal = await openSeal(from, options)
   const { state, name } = seal
   if (state?.hasMoved && !options.force) {
     const found = `${name} has moved to ${state.destination}, and both stores would run the same jobs`

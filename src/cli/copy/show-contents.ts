@@ -3,6 +3,7 @@ import type {
   BackedUpKeyspace,
   BackupContents,
 } from '../../cluster/node/backup/backup-contents.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
 import type { Style } from '../../terminal/style.ts'
 import { type Cell, type Column, renderTable } from '../../terminal/table.ts'
@@ -46,6 +47,15 @@ export function contentsText({ keyspaces, keyspaceCount, blocks }: BackupContent
       : [renderTable(columns('BLOCK', 'COUNT', 'NAMES'), blocks.map(blockRow), style)]),
   ]
   return tables.length === 0 ? '' : `\n${tables.join('\n')}\n`
+}
+
+/** Refuses to restore a backup that lacks data, unless the user accepts that. */
+export function requireComplete({ missing }: BackupContents, allowIncomplete: boolean | undefined): void {
+  if (missing.length === 0 || allowIncomplete) return
+  throw new DureError(
+    'invalid',
+    'the backup is incomplete, so nothing was restored: dure backup --verify lists what it lacks. Restore another backup, or add --allow-incomplete',
+  )
 }
 
 export function warnOfMissing(context: CommandContext, { missing }: BackupContents): void {

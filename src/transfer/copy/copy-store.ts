@@ -99,7 +99,7 @@ const surveyOf = (snapshot: Snapshot, step: string, { signal, onProgress }: Copy
  * Waits until no program is connected to the source (unless `allowConnected` is set), and takes a snapshot. Even an
  * idle worker must disconnect, or it would later run jobs that the target's workers also run.
  */
-async function idleSnapshot(source: Source, options: CopyOptions): Promise<Snapshot> {
+export async function idleSnapshot(source: Source, options: CopyOptions): Promise<Snapshot> {
   const deadlineMs = performance.now() + options.waitMs
   for (let isFirst = true; ; isFirst = false) {
     const snapshot = await source.snapshot()

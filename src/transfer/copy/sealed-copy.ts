@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
 import { formatDuration } from '../../terminal/format.ts'
-import { type CopyOptions, copyStore, surveyAccepted } from './copy-store.ts'
+import { type CopyOptions, copyStore, idleSnapshot, surveyAccepted } from './copy-store.ts'
 import type { Sink, Transferred } from './sink.ts'
 import type { SourceSeal } from './source-seal.ts'
 import type { Source } from './sources.ts'
@@ -11,12 +11,14 @@ const LEASE_POLL_MS = 250
 interface SealedCopyOptions extends CopyOptions {
   readonly seal: SourceSeal
   readonly destination: string
+  /** Seals a source that is in use. Otherwise the copy waits for its programs to stop, and then fails. */
+  readonly fencesPrograms: boolean
   readonly onSealed: () => void
   readonly onLeasesLeft: (leftMs: number) => void
 }
 
 /**
- * Copies a PostgreSQL store whose programs may still run. At most one of the two stores is writable at any time.
+ * Copies a PostgreSQL store. At most one of the two stores is writable at any time.
  *
  * 1. Makes every check that can refuse the copy, so that a mistake causes no outage.
  * 2. Seals the source, and copies it as `copyStore` does.
@@ -33,7 +35,8 @@ export async function sealAndCopy(
 ): Promise<Transferred> {
   const { seal, destination, signal } = options
   if (seal.state === undefined) {
-    await surveyAccepted(await source.snapshot(), sink, options)
+    const snapshot = await (options.fencesPrograms ? source.snapshot() : idleSnapshot(source, options))
+    await surveyAccepted(snapshot, sink, options)
     await requireShortLeases(options)
     await sink.prepare()
     await seal.set({ destination, hasMoved: false }, signal)

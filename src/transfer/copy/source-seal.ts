@@ -1,4 +1,4 @@
-// The seal of `dure copy --seal`. Its message is its only record, so programs and later commands read the same thing.
+// The seal of `dure copy`. Its message is its only record, so programs and later commands read the same thing.
 
 import { serverNameOf } from '../../drivers/postgres/postgres-url.ts'
 import { isUserError } from '../../drivers/postgres/server-errors.ts'
@@ -100,7 +100,9 @@ export class SourceSeal implements AsyncDisposable {
     const [, prefix] = /^(.+)_\d+$/.exec(this.#schema) ?? []
     const catalog = prefix && `"${catalogNameOf(prefix)}".store_layout`
     if (catalog && (await session.number('select count(to_regclass($1))', [catalog])) > 0)
-      refuse(`${this.name} is a store of openStores, which seals it itself: use dure stores move`)
+      refuse(
+        `${this.name} is a store of openStores, which seals it itself: use dure stores move, or copy it with --rehearsal`,
+      )
     const lock = `select pg_try_advisory_lock(${lockKeySql(`'seal ${this.#schema}'`)})::int`
     if ((await session.number(lock)) === 0)
       refuse(`another dure copy is using the seal of ${this.name}: wait for it to end`)

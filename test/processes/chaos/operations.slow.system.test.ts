@@ -85,6 +85,7 @@ class CommandLineOperator implements OperatedCluster {
     await this.#run(
       'restore',
       this.#backup,
+      '--allow-incomplete',
       '--into',
       directory,
       '--nodes',

@@ -260,6 +260,7 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     await dure.keyspace('k').put('plain', 1)
     const args = [
       'copy',
+      '--rehearsal',
       '--from',
       server.url,
       '--from-schema',

@@ -18,6 +18,8 @@ afterEach(() => vi.restoreAllMocks())
 
 test.each([
   ['--to ./new --seal', '--seal applies only to a PostgreSQL source'],
+  ['--to ./new --rehearsal', '--rehearsal applies only to a PostgreSQL source'],
+  ['--to ./new --seal --rehearsal', '--seal and --rehearsal contradict'],
   ['--unseal', '--unseal applies only to a PostgreSQL source'],
   ['--to ./new --unseal', '--unseal needs --from, without --to'],
   ['--to ./new --force', '--force applies only to --unseal'],
@@ -26,7 +28,7 @@ test.each([
   expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining(message)])
 })
 
-describe.runIf(requirePostgres())('dure copy --seal', { timeout: 120_000 }, () => {
+describe.runIf(requirePostgres())('dure copy from PostgreSQL', { timeout: 120_000 }, () => {
   let server: PostgresServer
   beforeAll(() => (server = new PostgresServer('fsync = off\n')).start(), 60_000)
   afterAll(() => server[Symbol.asyncDispose]())
@@ -55,6 +57,18 @@ describe.runIf(requirePostgres())('dure copy --seal', { timeout: 120_000 }, () =
     expect((await copy(from, '--unseal')).code).toBe(exitCodes.no)
     expect((await copy(from, '--unseal', '--force')).code).toBe(exitCodes.fine)
     await dure.keyspace('settings').put('greeting', 'again', LONG)
+  })
+
+  test('seals an idle source by default, but not one that is in use or only rehearsed', async () => {
+    const { from, to, dure } = await createPair()
+    await dure.lease({ ttlMs: 60_000 })
+    expect((await copy(from, '--to', to, '--wait-ms', '0')).stderr).toContain('is still in use')
+    expect((await copy(from, '--to', to, '--allow-connected')).stderr).toContain('or --rehearsal')
+    await dure.close()
+    expect((await copy(from, '--to', to, '--to-schema', 'trial', '--rehearsal')).code).toBe(exitCodes.fine)
+    await addJob(from)
+    expect((await copy(from, '--to', to)).code).toBe(exitCodes.fine)
+    await expect(addJob(from)).rejects.toThrow('this store has moved')
   })
 
   test('leaves the source open if the copy is refused', async () => {

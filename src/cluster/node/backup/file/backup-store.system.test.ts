@@ -120,13 +120,14 @@ function inOldFormat(): Uint8Array {
   ])
 }
 
-test('verify and restore name the keyspaces that a backup of an older release lacks', async () => {
+test('verify and restore fail for an incomplete backup, and with a flag name the keyspaces that it lacks', async () => {
   writeFileSync(at('old.dure'), inOldFormat())
-  for (const args of [
-    ['backup', '--verify'],
-    ['restore', '--embedded', '--into', at('old')],
-  ]) {
-    const { code, stderr } = await runInProcess([...args, at('old.dure')])
+  for (const [args, refusal] of [
+    [['backup', '--verify'], 1],
+    [['restore', '--embedded', '--into', at('old')], 64],
+  ] as const) {
+    expect((await runInProcess([...args, at('old.dure')])).code).toBe(refusal)
+    const { code, stderr } = await runInProcess([...args, at('old.dure'), '--allow-incomplete'])
     expect(code, stderr).toBe(0)
     expect(stderr).toMatch(/missing {3}likes: no keys are included.*\nmissing {3}orders: /)
   }
