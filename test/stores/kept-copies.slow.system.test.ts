@@ -53,7 +53,7 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
     expect((await dure(servers, 'stores reopen 0 a')).stderr).toContain('it is open on b')
 
     await ask(server.url, `drop database ${new URL(servers.b).pathname.slice(1)} with (force)`)
-    expect((await dure(servers, 'stores prune')).code).toBe(exitCodes.no)
+    expect((await dure(servers, 'stores prune --yes')).code).toBe(exitCodes.no)
     expect((await dure(servers, 'stores reopen 0 a')).stderr).toContain('may have the store open')
     expect((await dure({ a: servers.a }, 'stores reopen 0 a')).stderr).toMatch(
       /missing +every commit .* left a at 20/,

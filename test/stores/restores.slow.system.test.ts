@@ -80,7 +80,7 @@ describe.runIf(requirePostgres())('a server that is restored', SLOW, () => {
     await dure(mine, 'stores reopen 0 a')
     await dure(mine, 'stores rebalance')
     await expect(ask(mine.b, 'delete from dure_1_app.orders')).rejects.toThrow('has moved')
-    expect((await dure(mine, 'stores prune')).stderr).toContain('the copy of store 1 on b')
+    expect((await dure(mine, 'stores prune --yes')).stderr).toContain('the copy of store 1 on b')
     await replace(servers.b, mine.b)
     expect((await dure(servers, 'outbox resume --store 0')).code).toBe(0)
     expect(

@@ -12,6 +12,7 @@ import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withPassword } from './with-password.ts'
 
@@ -73,6 +74,7 @@ export async function showPending(
       }
       const left = await listPending({ store, runtime: nodeTime }, databases, call)
       say(context, `finished ${before.length - left.length} of ${before.length}`)
+      if (problems.size > 0 && left.length > 0) context.exitCode = exitCodes.unavailable
       return left
     } finally {
       for (const database of databases.values()) await database.close()

@@ -79,7 +79,7 @@ test.for([
 test.for([
   [['discard', 'media', 'ann'], 'ann'],
   [['discard', 'media', LONG], LONG],
-  [['discard-all', 'media'], 'ann'],
+  [['discard-all', 'media', '--yes'], 'ann'],
 ] as const)(
   'discarding frees an idempotency key, unless --keep-keys is given (case %#)',
   async ([args, key]) => {
@@ -105,7 +105,9 @@ test('discard-all --older-than leaves the younger dead letters of a queue and a 
     await failAll()
     await dure.advance(waitMs)
   }
-  expect((await run('dead-letter', 'discard-all', 'media', '--older-than', '1h')).stderr).toBe('2 removed\n')
+  expect((await run('dead-letter', 'discard-all', 'media', '--older-than', '1h', '--yes')).stderr).toBe(
+    '2 removed\n',
+  )
   const left: unknown[] = []
   for (const letters of [media.deadLetters(), uploads.deadLetters('media')])
     for await (const { data } of letters) left.push(data)

@@ -53,6 +53,7 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
       duration,
     )
     .option('--keep-keys', KEEP_KEYS)
+    .option('--yes', 'do not ask for confirmation')
     .action((name, _own, command) =>
       resolveDeadLetters(context, 'discard', name, undefined, command.optsWithGlobals()),
     )

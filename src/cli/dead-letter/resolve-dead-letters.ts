@@ -3,8 +3,10 @@ import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-let
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { discardDeadLetter, olderThan, replaySelected } from '../../blocks/queue/admin.ts'
 import { internal } from '../../foundation/internal.ts'
+import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
 import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -22,8 +24,15 @@ export async function resolveDeadLetters(
     readonly name?: string
     readonly keepKeys?: boolean
     readonly olderThan?: number
+    readonly yes?: boolean
   },
 ): Promise<void> {
+  if (action === 'discard' && id === undefined) {
+    const { olderThan: ageMs, yes } = options
+    const ofAge = ageMs === undefined ? '' : ` that failed at least ${formatDuration(ageMs)} ago`
+    const effect = `permanently deletes all dead letters of ${printable(name)}${ofAge}`
+    await confirmRemoval(context, { name, effect, yes })
+  }
   const call = { timeoutMs: options.timeoutMs }
   const discarding = { ...call, keepKeys: options.keepKeys }
   let count = 0

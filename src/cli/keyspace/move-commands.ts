@@ -17,6 +17,7 @@ import type { Move } from '../../protocols/partitions/balance.ts'
 import type { Partition } from '../../protocols/partitions/partition-map.ts'
 import { replaceNodes } from '../../protocols/partitions/place-partitions.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { sayWarning } from '../removal.ts'
@@ -176,6 +177,7 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
   })
   const kept = partitionsOf(layout).filter(({ members }) => members.includes(node)).length
   const { kept: keptKeyspaces, weakened } = handover
+  if (keptKeyspaces.length > 0) context.exitCode = exitCodes.unavailable
   if (options.json)
     return writeJson(context, { node, drained: true, kept, kept_keyspaces: keptKeyspaces, weakened })
   const copies = kept === 0 ? 'and keeps none' : `but keeps replicas of ${kept}: too few other nodes are left`

@@ -61,9 +61,9 @@ test('schedules are listed with their last runs', async () => {
     name: 'report',
     runs: expect.arrayContaining([expect.objectContaining({ error: 'no paper', by: 'db-1' })]),
   })
-  expect(await run('schedule', 'remove', 'report')).toMatchObject({ code: 0 })
+  expect(await run('schedule', 'remove', 'report', '--yes')).toMatchObject({ code: 0 })
   expect((await run('schedule', 'list')).stderr).toContain('nothing is scheduled')
-  expect(await run('schedule', 'remove', 'report')).toMatchObject({ code: 1 })
+  expect(await run('schedule', 'remove', 'report', '--yes')).toMatchObject({ code: 1 })
 })
 
 test('dead letters are listed with their stack and cause', async () => {
@@ -98,7 +98,7 @@ test('keyed dead letters are listed in pages by id, and replayed and discarded i
 
   expect((await run('dead-letter', 'replay', 'hooks')).stderr).toContain('3 replayed')
   await fail()
-  expect((await run('dead-letter', 'discard-all', 'hooks')).stderr).toContain('3 removed')
+  expect((await run('dead-letter', 'discard-all', 'hooks', '--yes')).stderr).toContain('3 removed')
   expect(await queue.count()).toMatchObject({ waiting: 0, failed: 0 })
 })
 

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { checkScheduleName, removeSchedule } from '../../blocks/schedule/admin.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -31,9 +32,11 @@ export function addScheduleCommands(program: Command, context: CommandContext): 
     .command('remove <schedule>')
     .description('delete a schedule with its history, and stop it in every process that runs it')
     .option(QUEUE_FLAG, 'delete a stored schedule of this queue instead')
-    .action((name, { queue }, command) =>
-      (queue === undefined ? remove : removeStoredSchedule)(context, name, command.optsWithGlobals()),
-    )
+    .option('--yes', 'do not ask for confirmation')
+    .action(async (name, { queue, yes }, command) => {
+      await confirmRemoval(context, { name, effect: `permanently deletes the schedule ${name}`, yes })
+      await (queue === undefined ? remove : removeStoredSchedule)(context, name, command.optsWithGlobals())
+    })
   addStoredScheduleCommands(schedule, context)
 }
 

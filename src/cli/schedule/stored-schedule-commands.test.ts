@@ -36,9 +36,9 @@ test('stored schedules are listed, paused, run and removed', async () => {
   expect(await digests.get(stdout.trim()).state()).toMatchObject({ data: 'hello' })
   await run('resume', 'alice')
   expect(await digests.schedules.get('alice')).toMatchObject({ isPaused: false })
-  expect((await run('remove', 'alice')).code).toBe(0)
-  for (const verb of ['remove', 'list', 'pause']) {
-    const { code, stderr } = await run(verb, 'alice')
+  expect((await run('remove', 'alice', '--yes')).code).toBe(0)
+  for (const verb of ['remove --yes', 'list', 'pause']) {
+    const { code, stderr } = await run(...verb.split(' '), 'alice')
     expect([code > 0, stderr]).toEqual([true, expect.stringContaining('has no schedule')])
   }
 })

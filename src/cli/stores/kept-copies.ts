@@ -1,5 +1,6 @@
 import { Mover } from '../../engines/postgres/stores/move-store.ts'
 import { type CommandContext, writeJson } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { findStores, requireStore } from './find-stores.ts'
@@ -8,8 +9,13 @@ import { requireServer } from './move-stores.ts'
 import { serversOf } from './servers.ts'
 
 /** Implements `dure stores prune`. */
-export async function pruneStores(context: CommandContext, options: GlobalOptions): Promise<void> {
+export async function pruneStores(
+  context: CommandContext,
+  options: GlobalOptions & { readonly yes?: boolean },
+): Promise<void> {
   await using found = await findStores(serversOf(context.shell.env, options, 'stores prune'))
+  const effect = 'permanently deletes the kept copies of all stores that are open elsewhere'
+  await confirmRemoval(context, { name: 'prune', effect, yes: options.yes })
   using report = new MoveReport(context, options)
   const mover = new Mover(found.directory, (fields, message) => {
     if (fields.event === 'store-copy-kept') context.exitCode = exitCodes.no

@@ -59,6 +59,7 @@ export function addStoresCommands(program: Command, context: CommandContext): vo
     ['dure stores prune', 'after a backup of all servers; exit code 1 if a copy stays'],
   ])
     .description('remove the kept copies of stores that are open elsewhere')
+    .option('--yes', 'do not ask for confirmation')
     .action(async (_own, command: Command) => {
       const { pruneStores } = await import('./kept-copies.ts')
       await pruneStores(context, command.optsWithGlobals())

@@ -1,4 +1,5 @@
 import { type CommandContext, say } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
 import { inSteps } from '../in-steps.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -9,9 +10,11 @@ export async function forgetGroup(
   context: CommandContext,
   topic: string,
   group: string,
-  options: GlobalOptions,
+  options: GlobalOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  const { timeoutMs } = options
+  const { timeoutMs, yes } = options
+  const effect = `permanently deletes the consumer group ${group}, so that ${topic} no longer retains its unhandled events`
+  await confirmRemoval(context, { name: group, effect, yes })
   const wasThere = await withTopics(context, options, 'topic forget', ({ dure }) =>
     inSteps(dure.topic(topic).forget(group, { timeoutMs })),
   )

@@ -53,13 +53,15 @@ test('topics are listed and read, and the dead letters of a group are shown and 
   expect((await run('dead-letter', 'list', 'payment')).stdout).toMatch(/o-17 +1× .*no such card\n/)
   expect((await run('dead-letter', 'replay', 'payment', 'o-17')).stderr).toContain('1 replayed')
   expect((await run('topic', 'list')).stdout).toMatch(/\n.* payment +0 +1 +\S.* +1\n$/)
-  expect((await run('topic', 'forget', 'orders', 'payment')).stderr).toContain('replay or discard them first')
+  expect((await run('topic', 'forget', 'orders', 'payment', '--yes')).stderr).toContain(
+    'replay or discard them first',
+  )
   expect((await run('dead-letter', 'discard', 'payment', 'o-18')).stderr).toContain('1 removed')
   const again: unknown[] = []
   const second = await orders.subscribe('payment', ({ data }) => void again.push(data))
   await expect.poll(() => again).toEqual([{ orderId: 'o-17' }])
 
-  const forget = () => run('topic', 'forget', 'orders', 'payment')
+  const forget = () => run('topic', 'forget', 'orders', 'payment', '--yes')
   expect((await forget()).stderr).toContain('stop the processes that subscribe to it first')
   await second[Symbol.asyncDispose]()
   expect((await forget()).stderr).toContain('removed the consumer group payment')
@@ -95,7 +97,7 @@ test('events are removed permanently, as far as every group has handled them', a
   const dure = new Dure(new ReferenceStore(model))
   const visits = dure.topic<string>('visits')
   for (const page of ['a', 'b', 'c']) await visits.publish(page)
-  const trim = (...args: readonly string[]) => run('topic', 'trim', 'visits', ...args)
+  const trim = (...args: readonly string[]) => run('topic', 'trim', 'visits', '--yes', ...args)
   expect(await trim()).toMatchObject({ code: 64, stderr: expect.stringContaining('--older-than or --up-to') })
   expect((await trim('--older-than', '1h')).stderr).toBe('no event was removed\n')
   expect((await trim('--up-to', '1')).stderr).toBe('1 event removed\n')

@@ -69,7 +69,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .description('permanently delete events that every group and projection has processed')
     .option('--older-than <duration>', 'delete events older than this, such as 12h or 30d', duration)
     .option('--up-to <cursor>', 'delete events up to and including this cursor')
-    .option('--yes', 'do not ask for confirmation if the topic belongs to an event store')
+    .option('--yes', 'do not ask for confirmation')
     .action((name, _own, command) => trimTopic(context, name, command.optsWithGlobals()))
   topic
     .command('move <topic> <group>')
@@ -84,6 +84,7 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
   topic
     .command('forget <topic> <group>')
     .description('delete a consumer group, so that events are no longer retained for it')
+    .option('--yes', 'do not ask for confirmation')
     .action((name, group, _own, command) => forgetGroup(context, name, group, command.optsWithGlobals()))
   topic
     .command('remove <topic>')

@@ -28,8 +28,11 @@ export async function trimTopic(
     async ({ dure, store }) => {
       const topic = dure.topic(name)
       const eventStore = await eventStoreOf(store, name)
-      const effect = `permanently deletes events from which the projections of the event store ${name} are rebuilt`
-      if (eventStore !== undefined) await confirmRemoval(context, { name, effect, yes })
+      const effect =
+        eventStore === undefined
+          ? `permanently deletes old events of the topic ${name}`
+          : `permanently deletes events from which the projections of the event store ${name} are rebuilt`
+      await confirmRemoval(context, { name, effect, yes })
       const source = eventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
       return {
         removed: await inSteps(source.trim({ olderThanMs: olderThan, upTo })),

@@ -77,7 +77,7 @@ export class Operator {
   /** It saves none of their rows, so the audit finds any order that went to an outdated copy. */
   async #removeOutdatedCopies(): Promise<void> {
     await this.dump()
-    const { stderr } = await this.attempt('stores prune')
+    const { stderr } = await this.attempt('stores prune --yes')
     for (const [, name, statements] of stderr.matchAll(/run on (\w+): (.*)/g))
       await this.#servers[name!]!.ask(statements!, this.#databaseOn(name!))
   }

@@ -65,7 +65,7 @@ async function checkCommands(
 ) {
   const diverged = await audit.divergedOrdersOf(store, open, up)
   const moves = Object.keys(diverged).map((server) => `stores move ${store} ${server}`)
-  for (const line of ['stores prune', ...moves]) {
+  for (const line of ['stores prune --yes', ...moves]) {
     await operator.attempt(line)
     expect(
       await audit.divergedOrdersOf(store, open, up),

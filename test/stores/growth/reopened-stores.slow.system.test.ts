@@ -127,7 +127,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     expect(status).toMatchObject({ code: exitCodes.no, stderr: expect.stringContaining(DIVERGED) })
     expect(status.stderr).not.toContain('stores prune')
     expect((await dure(reachable, 'stores move 0 b')).stderr).toContain('would replace the copy on b')
-    const { code, stderr } = await dure(reachable, 'stores prune')
+    const { code, stderr } = await dure(reachable, 'stores prune --yes')
     expect([code, await ask(servers.b, 'table dure_0_kept.orders')]).toEqual([exitCodes.no, [{ id: 1 }]])
 
     await ask(servers.b, /run on b: (.*)/.exec(stderr)![1]!)
@@ -140,7 +140,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await stores.move(0, 'c', KEEP)
     await stores.close()
     await reopenAlone(servers, 'b')
-    const { stdout } = await dure({ a: servers.a, b: servers.b }, 'stores prune --json')
+    const { stdout } = await dure({ a: servers.a, b: servers.b }, 'stores prune --yes --json')
     expect(JSON.parse(stdout)).toEqual({ store: 0, server: 'a', pruned: true })
   })
 
@@ -178,7 +178,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await stores.close()
     const restored = { a, b: await restoredFrom(servers.b) }
     await reopenAlone(restored, 'a')
-    expect((await dure(restored, 'stores prune')).stderr).toContain(DIVERGED)
+    expect((await dure(restored, 'stores prune --yes')).stderr).toContain(DIVERGED)
     expect(await ask(restored.b, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
   })
 
@@ -193,7 +193,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await reopenAlone(servers, 'b')
     // It does not count as restored, which would pause its outbox.
     expect(await ask(servers.b, 'select history from dure_0.state')).toEqual(history)
-    for (const line of ['status', 'rebalance --dry-run', 'rebalance', 'prune']) {
+    for (const line of ['status', 'rebalance --dry-run', 'rebalance', 'prune --yes']) {
       const { stderr } = await dure(servers, `stores ${line}`)
       expect(stderr).toContain(DIVERGED)
       expect(stderr).not.toContain('prune removes it')
@@ -210,7 +210,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     await stores.close()
     const b = await restoredFrom(servers.b, '--no-comments')
     await reopenAlone(servers, 'a')
-    expect((await dure({ a: servers.a, b }, 'stores prune')).stderr).toContain(DIVERGED)
+    expect((await dure({ a: servers.a, b }, 'stores prune --yes')).stderr).toContain(DIVERGED)
     expect(await ask(b, 'table dure_0_app.orders')).toEqual([{ id: 1 }])
   })
 
@@ -233,7 +233,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
     // With its id and a row of its own in `origin`, the source looks like a standby that was behind.
     await ask(earlier, 'select dure_0.record_origin((select id from dure_0.origin))')
-    for (const line of ['rebalance', 'prune', 'move 0 b'])
+    for (const line of ['rebalance', 'prune --yes', 'move 0 b'])
       expect((await dure({ a: earlier, b }, `stores ${line}`)).stderr).toContain('run on b')
     expect(await ask(b, 'table dure_0_kept.orders')).toEqual([{ id: 1 }])
   })
@@ -252,7 +252,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
       expect(await dure(restored, 'stores status')).toMatchObject(clean)
 
       await forgetSeals(servers.c)
-      for (const line of ['stores status', 'stores prune'])
+      for (const line of ['stores status', 'stores prune --yes'])
         expect(await dure(restored, line)).toMatchObject({
           code: 0,
           stderr: expect.stringContaining('nothing proves'),

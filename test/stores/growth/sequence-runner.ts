@@ -96,7 +96,7 @@ export class SequenceRunner {
   }
 
   async #prune(): Promise<void> {
-    await this.#deployment.operator.run('stores prune')
+    await this.#deployment.operator.run('stores prune --yes')
     await this.#audit()
     expect(this.#stores.flatMap(({ keptCopies = [] }) => keptCopies)).toEqual([])
   }
