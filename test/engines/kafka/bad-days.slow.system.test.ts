@@ -149,7 +149,7 @@ describe.runIf(found)('Kafka is killed and restarts on another port', { timeout:
     await using _running = await topic.subscribe('running', ({ data }) => void byRunning.add(data))
     await admin.createPartitions({ topics: [{ name: topic.name, count: 6, assignments: null }] })
     let count = 10
-    const partitionOfNext = async () => (await topic.publish(count++, call)).cursor.split('.').length - 1
+    const partitionOfNext = async () => Number((await topic.publish(count++, call)).cursor.split(':')[0])
     for (const added of [3, 4, 5])
       await expect.poll(partitionOfNext, { ...patiently, interval: 50 }).toBe(added)
     await expect.poll(() => sorted(byRunning), patiently).toEqual(upTo(count))

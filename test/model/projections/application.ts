@@ -121,6 +121,7 @@ class Ledger implements Application<Operation> {
   async check(): Promise<void> {
     for (const stream of STREAMS)
       this.#history.states.set(stream, (await this.#ledger(this.#world.observer).get(stream)).state)
+    if (this.#trimmed > 0) this.#history.isLateOneLive = await this.#startsLate()
     verify(guarantees, this.#history)
   }
 
@@ -136,6 +137,25 @@ class Ledger implements Application<Operation> {
       evolve: (ids, id: number) => [...ids, id],
       ...(every !== undefined && { snapshot: { every, version: 1 } }),
     })
+  }
+
+  /** Runs a new projection without `allowTrimmed`, and returns whether it goes live. */
+  async #startsLate(): Promise<boolean> {
+    const { observer } = this.#world
+    const late = observer.projection('late', {
+      from: this.#ledger(observer),
+      version: 1,
+      handle: ignore,
+      onTrouble: ignore,
+    })
+    await using _running = await late.run()
+    try {
+      await late.upTo('end', { waitMs: 2_000 })
+      return true
+    } catch (error) {
+      if (!hasCode(error, 'not-acquired')) throw error
+      return false
+    }
   }
 
   async #isCurrentOrRefused(): Promise<boolean> {

@@ -19,6 +19,8 @@ export interface History {
   /** The offsets at which a version may start. */
   readonly origins: Set<number>
   readonly reads: Row[]
+  /** Whether a projection that first ran after a trim has gone live. Undefined if nothing was trimmed. */
+  isLateOneLive?: boolean
 }
 
 export const guarantees = defineGuarantees<History>('projections', {
@@ -40,6 +42,10 @@ export const guarantees = defineGuarantees<History>('projections', {
       if (![...origins].some((origin) => ids.every((id, at) => log[origin + at]?.id === id)))
         yield `version ${version} has ${ids}`
     }
+  },
+  *'a new projection of a trimmed log needs consent'({ isLateOneLive }) {
+    if (isLateOneLive !== undefined) yield APPLIED
+    if (isLateOneLive) yield 'it went live without allowTrimmed'
   },
   *'a large event is applied once to all its rows'({ reads }) {
     for (const { ids, found = [] } of reads) {

@@ -123,7 +123,7 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
     const partitionOfNext = async () => {
       const { cursor } = await topic.publish(count, call)
       count++
-      return cursor.split('.').length - 1
+      return Number(cursor.split(':')[0])
     }
     await expect.poll(partitionOfNext, patiently).toBeGreaterThanOrEqual(6)
     await publishMore()

@@ -24,7 +24,12 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
   const TABLE = 'create table sale (id int primary key, note text)'
 
   /** A new store, and the projection `name` from it. */
-  function setUp(name: string, url = server.url, events?: ReferenceEventLog & AsyncDisposable) {
+  function setUp(
+    name: string,
+    url = server.url,
+    events?: ReferenceEventLog & AsyncDisposable,
+    allowTrimmed = false,
+  ) {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
     const dure = new Dure(store, undefined, { logger: recordingLogger(), events })
@@ -36,6 +41,7 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
         from,
         into,
         version,
+        allowTrimmed,
         onTrouble,
         create: (sql) => sql.query(create),
         handle: ({ data }, sql) => sql.query(data),
@@ -85,7 +91,7 @@ describe.runIf(requirePostgres())('projections into tables of PostgreSQL', { tim
   })
 
   test("a build that a trim overtakes starts again, but keeps the application's objects", async () => {
-    const { dure, from, sell, deploy, refusal, query } = setUp('overtaken')
+    const { dure, from, sell, deploy, refusal, query } = setUp('overtaken', server.url, undefined, true)
     for (let i = 0; i < 50; i++) await sell()
     await from.publish('select 1 / 0')
     await refusal(1)
