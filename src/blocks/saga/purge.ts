@@ -18,6 +18,7 @@ import {
 } from '../queue/purge-jobs.ts'
 import { keyScopeOfSaga } from './controls.ts'
 import { type SagaSummary, sagaNames, summaryOf } from './inspect.ts'
+import { haltRequestKey } from './storage/cancel-run.ts'
 import { isStep, readStep } from './storage/decode-rows.ts'
 import { deleteRows } from './storage/delete-rows.ts'
 import { childId, stepKey, stepWorkId } from './storage/derived-ids.ts'
@@ -255,7 +256,7 @@ async function deleteTree(purge: Purge, tree: RunTree): Promise<string | undefin
     return committed ? undefined : changedReason(tree)
   }
   await deleteRows(store, prefixRange(rowKey(saga, 'incoming', id, '')), [])
-  for (const key of [stopKey(saga, id), ...savedKeys]) await store.delete(key, call)
+  for (const key of [stopKey(saga, id), haltRequestKey(saga, id), ...savedKeys]) await store.delete(key, call)
   if (!(await removeRun(context, saga, { id, ...row }, run))) return changedReason(tree)
   counts.runs++
   return undefined

@@ -29,6 +29,7 @@ import { readSaga, type SagaState, type SagaStateOptions } from './inspect.ts'
 import { lendingSlot } from './lend-slot.ts'
 import { newMessage } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
+import { cancelSaga } from './storage/cancel-run.ts'
 import { readRun } from './storage/decode-rows.ts'
 import { deliveryOf, putIncoming } from './storage/incoming.ts'
 import { encodeResult } from './storage/journal.ts'
@@ -39,7 +40,7 @@ import { readEnd, rowKey } from './storage/saga-rows.ts'
 import { sendMessage } from './storage/send-message.ts'
 import { putStopRequest } from './storage/stop-request.ts'
 import { stopSaga } from './storage/stop-run.ts'
-import { cancelSaga, type RunCall, skipStep } from './storage/update-saga.ts'
+import { type RunCall, skipStep } from './storage/update-saga.ts'
 import { noteEnded } from './taken-id.ts'
 import type { EagerStart } from './worker/eager-start.ts'
 
@@ -223,8 +224,8 @@ export class SagaRun<Result = unknown> {
   cancel(reason: string | undefined, options: CallOptions & JoinOptions): Promise<void>
   /**
    * Cancels the saga and compensates its steps in reverse order, even if it has already completed. Resolves once the
-   * cancellation is stored; `result` rejects with `undone` when the compensation has finished. Returns false if the
-   * saga does not exist, or its compensation has already started.
+   * cancellation is stored and its open children and jobs are halted; `result` rejects with `undone` when the compensation has
+   * finished. Returns false if the saga does not exist, or its compensation has already started.
    */
   cancel(reason?: string, options?: CallOptions): Promise<boolean>
   /** Overload for callers whose `tx` may be undefined. */

@@ -1,10 +1,10 @@
 import type { BlockContext } from '../../core/block-context.ts'
 import { rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
+import { cancelSaga } from '../storage/cancel-run.ts'
 import { readRun } from '../storage/decode-rows.ts'
 import type { Journal } from '../storage/journal.ts'
 import { NEVER, rowKey } from '../storage/saga-rows.ts'
-import { cancelSaga } from '../storage/update-saga.ts'
 import { findChild, hasChildEnded } from './find-child.ts'
 
 /**

@@ -2,15 +2,15 @@ import { jobHandleOf } from '../../queue/inspect.ts'
 import { findChild } from '../attempt/find-child.ts'
 import { type Branch, type PendingCall, withOuter } from '../execution/call-frame.ts'
 import type { StepScheduler } from '../execution/step-scheduler.ts'
+import { cancelSaga } from '../storage/cancel-run.ts'
 import { cancelJobsByPrefix, jobIdPrefix } from '../storage/fan-out.ts'
 import type { JobsRecord, StepRecord } from '../storage/saga-rows.ts'
-import { withAbandoned } from '../storage/step-transitions.ts'
+import { mayHaveOpenWork, withAbandoned } from '../storage/step-transitions.ts'
 import { stopSaga } from '../storage/stop-run.ts'
-import { cancelSaga } from '../storage/update-saga.ts'
 
 /** Whether the step has a child or jobs that nothing has ended. */
-const hasOpenWork = ({ child, jobs, end, isAbandoned }: Partial<StepRecord> = {}): boolean =>
-  (child ?? jobs) !== undefined && end === undefined && !isAbandoned
+const hasOpenWork = (record: Partial<StepRecord> = {}): boolean =>
+  mayHaveOpenWork(record) && !record.isAbandoned
 
 /** Whether the call is in a branch whose defeat is final. */
 export const isAbandoned = ({ frame }: PendingCall): boolean =>
@@ -69,6 +69,18 @@ export const abandon = (scheduler: StepScheduler, call: PendingCall): Promise<vo
     }
     await journal.write(step, withAbandoned(journal.steps.get(step)!))
   })
+
+/** Returns the recorded result of a call. If an operator has skipped the step, its child or its jobs are abandoned first. */
+export function recordedResult<Result>(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  record: StepRecord,
+): Promise<Result> {
+  // The step takes its place among the recorded events before anything is awaited.
+  const result = scheduler.result<Result>(call, record)
+  if (!hasOpenWork(record) || !scheduler.isLive) return result
+  return scheduler.write(call, () => abandon(scheduler, call)).then(() => result)
+}
 
 /** Returns undefined if the child has not been started. */
 async function endChild(

@@ -12,7 +12,7 @@ import { childId, keptOf } from '../storage/derived-ids.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
 import { NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
 import { withChild } from '../storage/step-transitions.ts'
-import { abandon, isAbandoned } from './abandon.ts'
+import { abandon, isAbandoned, recordedResult } from './abandon.ts'
 import { failIfKindChanged } from './changed-kind.ts'
 import { checkChild, compensationOf, failIfRefused } from './check-steps.ts'
 import { expectReplies, keptInboxFor, releaseKeptMessages, withFirstInbox } from './kept-messages.ts'
@@ -43,7 +43,7 @@ export function callChild<Input, Result>(
       }),
     )
     if (existing !== undefined && failIfKindChanged(scheduler, name, existing, 'single')) return never()
-    if (existing?.end !== undefined) return scheduler.result<Result>(call, existing)
+    if (existing?.end !== undefined) return recordedResult<Result>(scheduler, call, existing)
     // A replay completes an abandonment that a crash has interrupted.
     if (existing !== undefined && isAbandoned(call))
       await scheduler.write(call, () => abandon(scheduler, call))

@@ -89,6 +89,8 @@ export async function awaitMessage(
   for (let hasPlace = false; record.end === undefined;) {
     if (!(hasPlace && (next() || isLate()))) await scheduler.until(call, record, 'message', eventTime)
     scheduler.stopIfRecalled(call)
+    // A cancellation ends the run's jobs, and the function must not take that for their failure.
+    if (isChild && scheduler.isLive) scheduler.checkCancellation()
     await scheduler.mayBegin(call)
     const delivery = next()
     const before = record

@@ -1,4 +1,14 @@
-import { isObject, PHASES, type Row, type RunRecord, readRecord, type StepRecord } from './saga-rows.ts'
+import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import {
+  isObject,
+  logRange,
+  PHASES,
+  type Row,
+  type RunRecord,
+  readRecord,
+  type StepRecord,
+  stepOf,
+} from './saga-rows.ts'
 import type { Turn } from './taken-messages.ts'
 
 // The runs and steps of earlier releases lack some fields. Each read fills them in, so that the rest of the block sees
@@ -103,4 +113,23 @@ function missingEnvelope(record: StepRecord, name: string): StepRecord['envelope
 function isTurn(step: string, result: unknown): boolean {
   const { name, value: _value, replyTo: _replyTo, ...others } = (result ?? {}) as Partial<Turn>
   return / \d+$/.test(step) && typeof name === 'string' && Object.keys(others).length === 0
+}
+
+/** Reads a journal without its malformed steps, which `run.state()` shows. They must not keep the others' children running. */
+export async function readIntactSteps(
+  store: KeyValueStore,
+  saga: string,
+  id: string,
+  call: CallOptions,
+): Promise<Map<string, StepRecord>> {
+  const steps = new Map<string, StepRecord>()
+  for await (const row of store.range(logRange(saga, id), call)) {
+    const name = stepOf(row.key)
+    try {
+      if (isStep(name)) steps.set(name, readStep(row, name))
+    } catch {
+      // The other steps are still returned.
+    }
+  }
+  return steps
 }

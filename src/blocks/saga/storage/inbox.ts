@@ -39,7 +39,9 @@ export interface Inbox {
   readonly keys: readonly string[]
   /** The reason, if the saga was cancelled. */
   readonly cancel?: string
-  readonly cancelledAt?: number
+  readonly cancelledAt?: number | undefined
+  /** Whether a parent has cancelled the run ahead of its turn, so that its compensation has to wait (`cancel-run.ts`). */
+  readonly isHalted?: true | undefined
   /** The reason, if the saga is to be stopped by the worker that has claimed it. */
   readonly stop?: string | undefined
   /** Until this time the run does not wait in memory, because an operator wants to change it. */

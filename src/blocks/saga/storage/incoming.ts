@@ -6,10 +6,11 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { newIdentity, nextMoment } from '../../queue/job-id.ts'
+import { cancelSaga } from './cancel-run.ts'
 import { idOfInbox, type Message, withMessage } from './inbox.ts'
 import { readRecord, rowKey } from './saga-rows.ts'
 import { sendMessage } from './send-message.ts'
-import { type Commit, cancelSaga } from './update-saga.ts'
+import type { Commit } from './update-saga.ts'
 
 // An SQL transaction cannot update an inbox without blocking the store's other writers. So a message or a cancellation
 // in a transaction is a row of its own, which is moved to the inbox after the commit.

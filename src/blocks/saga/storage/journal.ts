@@ -375,9 +375,9 @@ export class Journal {
   }
 
   /** Stores the state of the saga, and keeps the claim. */
-  async writeRun(record: RunRecord): Promise<void> {
-    const own = this.#runRow()
-    const version = await this.#commit(own, putRun(this.claimed.saga, this.claimed.id, record, this.run))
+  async writeRun(record: RunRecord, more: readonly Operation[] = []): Promise<void> {
+    const { saga, id } = this.claimed
+    const version = await this.#commit(this.#runRow(), [...putRun(saga, id, record, this.run), ...more])
     this.#run = { record, version: version! }
     // Compensations act on this phase. In the other, the row may change while a step's transaction is open.
     if (record.phase === 'undoing') this.#chain.dependOn(this.#runRow())

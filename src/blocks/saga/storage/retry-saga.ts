@@ -1,6 +1,7 @@
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import { requestHalt } from './cancel-run.ts'
 import { findChildMessage } from './child-messages.ts'
 import type { Inbox } from './inbox.ts'
 import { type Run, readSteps } from './remaining-effects.ts'
@@ -88,7 +89,7 @@ export async function retrySaga(
       scopesUndo: true,
     }
     const kept = keeps && rewind.taken.length > 0 && { inbox: refilled(inbox, rewind, `${saga}/${id}`) }
-    return [{ run: next, ...kept }, rewind]
+    return [{ run: next, more: requestHalt(saga, id, steps), ...kept }, rewind]
   })
   if (typeof retried !== 'object') return retried ?? false
   if (keeps) warnOfUnkept(context, { saga, id }, retried.taken)

@@ -178,6 +178,10 @@ export const withMessageConsumed = (record: StepRecord): StepRecord =>
 export const withChild = (record: StepRecord, child: StepRecord['child']): StepRecord =>
   changed(record, { child })
 
+/** Whether the step has a child or jobs whose end it has not seen. */
+export const mayHaveOpenWork = ({ child, jobs, end, skipped }: Partial<StepRecord>): boolean =>
+  (child ?? jobs) !== undefined && (end === undefined || skipped === 'step')
+
 export const withAbandoned = (record: StepRecord): StepRecord => changed(record, { isAbandoned: true })
 
 export const withJobs = (record: StepRecord, jobs: JobsRecord): StepRecord => changed(record, { jobs })

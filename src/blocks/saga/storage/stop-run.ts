@@ -7,11 +7,12 @@ import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { jobHandleOf } from '../../queue/inspect.ts'
 import { logUnreceived } from '../unreceived.ts'
-import { isStep, readStep } from './decode-rows.ts'
+import { finishHalt, isHaltRequest } from './cancel-run.ts'
+import { readIntactSteps } from './decode-rows.ts'
 import { cancelJobsByPrefix, jobIdPrefix, tokenPrefix } from './fan-out.ts'
 import { type FoundRun, readRuns } from './find-runs.ts'
 import { idOfInbox } from './inbox.ts'
-import { isStopped, logRange, NEVER, type RunRecord, type StepRecord, stepOf } from './saga-rows.ts'
+import { isStopped, NEVER, type RunRecord } from './saga-rows.ts'
 import { putStopRequest, readStopRequest, stopKey, stoppedRows, stoppedState } from './stop-request.ts'
 import { queuesOf, scanChildren } from './tombstone.ts'
 import { type RunCall, updateSaga } from './update-saga.ts'
@@ -97,10 +98,11 @@ export async function stopDescendants(
   call: CallOptions,
 ): Promise<boolean> {
   const { store } = context
-  const { saga, run } = parent
+  const { saga, id, run } = parent
   const token = tokenPrefix(run)
   // A run records its `childSagas` when a worker releases it, and the worker of a stopped run may have died.
-  const steps = isStopped(run) || token === '' ? [...(await readSteps(context, parent, call)).values()] : []
+  const steps =
+    isStopped(run) || token === '' ? [...(await readIntactSteps(store, saga, id, call)).values()] : []
   const fanOuts =
     token === ''
       ? steps.flatMap(({ jobs }) => jobs ?? [])
@@ -123,29 +125,12 @@ export async function stopDescendants(
   return hasStopped
 }
 
-async function readSteps(
-  { store }: BlockContext,
-  { saga, id }: Run,
-  call: CallOptions,
-): Promise<Map<string, StepRecord>> {
-  const steps = new Map<string, StepRecord>()
-  for await (const row of store.range(logRange(saga, id), call)) {
-    try {
-      const name = stepOf(row.key)
-      if (isStep(name)) steps.set(name, readStep(row, name))
-    } catch {
-      // A malformed step, which `run.state()` shows, must not keep the others' children running.
-    }
-  }
-  return steps
-}
-
 interface Definition {
   readonly name: string
   readonly keepMs: number
 }
 
-/** Carries out the stored requests, and counts those that are finished and those that have to wait. */
+/** Carries out the stored requests to stop a run or to halt its work, and counts those that are finished and those that have to wait. */
 export async function finishStops(
   context: BlockContext,
   definition: Definition,
@@ -154,12 +139,15 @@ export async function finishStops(
   const counts = { finished: 0, left: 0 }
   for await (const row of context.store.range(prefixRange(stopKey(definition.name)), call)) {
     try {
-      counts[(await finishStop(context, definition, row, call)) ? 'finished' : 'left']++
+      const isFinished = isHaltRequest(row.key)
+        ? await finishHalt(context, definition.name, row, call)
+        : await finishStop(context, definition, row, call)
+      counts[isFinished ? 'finished' : 'left']++
     } catch (err) {
       if (!(['overloaded', 'corrupt', 'forbidden'] as const).some((code) => hasCode(err, code))) throw err
       counts.left++
       const where = `saga ${definition.name}/${idOfInbox(row.key)}`
-      const message = `${where}: cannot be stopped completely yet: ${errorText(err)}`
+      const message = `${where}: its work cannot be stopped completely yet: ${errorText(err)}`
       logOf(context).warnOnce({ event: 'message-delayed', where, err }, message)
     }
   }
@@ -183,7 +171,7 @@ async function finishStop(
   const hasStopped =
     (isRequested || isUnfinished) && (await stopDescendants(context, { saga, id, run }, call))
   if (isUnfinished) {
-    const steps = await readSteps(context, { saga, id, run }, call)
+    const steps = await readIntactSteps(context.store, saga, id, call)
     const target = { ...call, identity: run.runId }
     const inbox = await updateSaga(context, saga, id, target, ({ run, inbox, isClaimed }) => {
       // A child is due at once, so that its parent is notified.

@@ -18,7 +18,6 @@ import { putRun } from './run-index.ts'
 import { enqueueSaga, jobOfSaga } from './saga-queues.ts'
 import { awaitsRepair, describeCleanup, hasFailed, type RunRecord, rowKey } from './saga-rows.ts'
 import { asSkipped, asUndoSkipped } from './step-transitions.ts'
-import { requestedStop, stopKey } from './stop-request.ts'
 
 /** Limits the retries after conflicts with concurrent updates. */
 export const ATTEMPTS_MAX = 100
@@ -163,54 +162,6 @@ export async function attemptUpdate<Value>(
   }
   const comparisons = [runRow, { key: queueRow.key, version: queueRow.version }, inboxRow]
   return (await commit({ comparisons, operations })) ? { value } : 'conflict'
-}
-
-/** Cancels a running or completed saga. Returns false if it does not exist, is being stopped, or its compensation has already started. */
-export async function cancelSaga(
-  context: BlockContext,
-  saga: string,
-  id: string,
-  reason: string,
-  {
-    cancelledAt = context.runtime.clock.wallMs(),
-    ...call
-  }: RunCall & { readonly cancelledAt?: number | undefined } = {},
-  commit?: Commit,
-): Promise<boolean> {
-  const { signal, timeoutMs } = call
-  const decide: Decide<boolean> = async ({ run, inbox, isClaimed }) => {
-    if (run.endedAt === undefined) {
-      const request = await context.store.get(stopKey(saga, id), { signal, timeoutMs })
-      if ((inbox.stop ?? requestedStop(request, `${saga}/${id}`, run)) !== undefined)
-        return [undefined, false]
-    }
-    const { phase, stuck, endedAt, ...rest } = run
-    const undoing: RunRecord = {
-      ...rest,
-      phase: 'undoing',
-      stoppedAt: endedAt ?? cancelledAt,
-      error: reason,
-      isCancelled: true,
-      scopesUndo: true,
-      replayFailures: undefined,
-    }
-    switch (phase) {
-      case 'running':
-        if (inbox.cancel === reason && (isClaimed || run.dueAt <= Math.ceil(context.runtime.clock.wallMs())))
-          return [undefined, true]
-        return [{ inbox: { cancelledAt, ...inbox, cancel: reason }, ...(!isClaimed && { run }) }, true]
-      case 'stuck':
-        return stuck?.phase === 'running' ? [{ run: undoing }, true] : [undefined, false]
-      case 'done': {
-        if (isClaimed) throw beingRemoved(saga, id)
-        return [{ run: undoing, more: [{ kind: 'delete', key: rowKey(saga, 'end', id) }] }, true]
-      }
-      case 'undoing':
-      case 'undone':
-        return [undefined, false]
-    }
-  }
-  return (await updateSaga(context, saga, id, call, decide, commit)) ?? false
 }
 
 /** Resumes a stuck saga that is due: its code may have changed, or its outage may have ended. */

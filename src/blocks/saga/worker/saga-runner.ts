@@ -19,6 +19,7 @@ import type { Returned } from '../attempt/step-result.ts'
 import type { Outcome, Suspension } from '../execution/in-flight.ts'
 import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
 import type { Continuation } from '../step/continue-as-new.ts'
+import { requestHalt } from '../storage/cancel-run.ts'
 import { type ClaimedSaga, LOSS_CAUSES } from '../storage/claimed-saga.ts'
 import { failingOf, firstFailing, stuckCompensation, stuckStep } from '../storage/failing-steps.ts'
 import { deliverIncoming } from '../storage/incoming.ts'
@@ -251,7 +252,8 @@ export class SagaRunner {
   async #beginCompensation(journal: Journal, execution: Execution, error: unknown): Promise<void> {
     const isCancelled = execution.isCancellation(error)
     const details = isCancelled ? undefined : errorDetails(error, this.#context.runtime)
-    await journal.writeRun({
+    const { saga, id } = journal.claimed
+    const undoing: RunRecord = {
       ...journal.run,
       phase: 'undoing',
       stoppedAt: journal.inbox.cancelledAt ?? this.#context.runtime.clock.wallMs(),
@@ -261,13 +263,12 @@ export class SagaRunner {
       errorDetails: details,
       listedAs: execution.undoOn.match(error, journal.steps),
       replayFailures: undefined,
-    })
+    }
+    await journal.writeRun(undoing, requestHalt(saga, id, journal.steps))
     if (isCancelled) return
-    const { name, onTrouble } = this.#definition
-    const where = `saga ${name}/${journal.claimed.id}`
-    reportTrouble(this.#context, onTrouble, {
+    reportTrouble(this.#context, this.#definition.onTrouble, {
       kind: 'handler-error',
-      where,
+      where: `saga ${saga}/${id}`,
       error,
       summary: 'failed, and is being compensated',
     })
@@ -349,6 +350,7 @@ export class SagaRunner {
 
   /** Compensates the saga. `execution` is the one that has just failed, if its compensations may be used. */
   async #compensate(journal: Journal, execution: Execution | undefined): Promise<boolean> {
+    if (journal.inbox.isHalted) return this.#suspend(journal, { untilMs: NEVER, for: ['undo by parent'] })
     const { interrupted } = journal.run
     if (interrupted !== undefined && interrupted.untilMs > this.#context.runtime.clock.wallMs())
       return this.#suspend(journal, { untilMs: interrupted.untilMs, for: [interrupted.step] })
