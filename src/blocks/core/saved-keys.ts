@@ -15,7 +15,7 @@ const SAVED_MS = 30 * DAY_MS
 /** The keys of younger work have most of their day left. */
 const RENEW_AFTER_MS = 60 * 60_000
 /** Bounds the memory of a handler that uses keys without end. */
-const KEYS_MAX = 10_000
+export const KEYS_MAX = 10_000
 /** The saved rows must fit into one value. */
 const BYTES_MAX = limits.valueBytesMax - 64
 
@@ -27,14 +27,24 @@ export interface KeyUser {
   keyRows: Map<string, Renewal | undefined> | undefined
 }
 
-const keyUsers = new AsyncLocalStorage<KeyUser>()
+/** One call of a handler. */
+export interface HandlerCall {
+  readonly user: KeyUser
+  /** Its queue, consumer group, saga or schedule. Transactions store this name, so it must not change between releases. */
+  readonly owner: string
+  readonly isBatch?: boolean
+}
 
-export const notingKeysIn = <Result>(user: KeyUser, handler: () => Result): Result =>
-  keyUsers.run(user, handler)
+const handlerCalls = new AsyncLocalStorage<HandlerCall>()
+
+export const notingKeysIn = <Result>(call: HandlerCall, handler: () => Result): Result =>
+  handlerCalls.run(call, handler)
+
+export const currentHandler = (): HandlerCall | undefined => handlerCalls.getStore()
 
 /** Every call whose idempotency key is a row with a time to live reports that row here. */
 export function noteKeyRow(key: Uint8Array, renewal?: Renewal): void {
-  const user = keyUsers.getStore()
+  const user = currentHandler()?.user
   if (user === undefined) return
   user.keyRows ??= new Map()
   if (user.keyRows.size < KEYS_MAX) user.keyRows.set(text(key), renewal)

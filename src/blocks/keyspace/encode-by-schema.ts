@@ -11,15 +11,17 @@ const asynchronousSchemas = new WeakSet<object>()
 
 /**
  * Validates and encodes a value. The caller may mutate the value as soon as this returns, because an asynchronous
- * schema validates a copy.
+ * schema validates a copy. With `mayStoreInput`, a transform that cannot repeat is accepted. That is safe only for a value
+ * that is not read and written back.
  */
 export function encodeBySchema<Value>(
   schema: StandardSchema<Value>,
   value: unknown,
+  mayStoreInput: boolean,
 ): Uint8Array | Promise<Uint8Array> {
   if (!asynchronousSchemas.has(schema)) {
     const result = schema['~standard'].validate(value)
-    if (!(result instanceof Promise)) return encodeResult(schema, value, result)
+    if (!(result instanceof Promise)) return encodeResult(schema, value, result, mayStoreInput)
     // The schema is asynchronous, so this validation could see later mutations of the value. Its result is discarded,
     // and the validation is repeated on a copy, which reports any error.
     result.catch(() => undefined)
@@ -27,7 +29,7 @@ export function encodeBySchema<Value>(
   }
   const copy = copyValue(value)
   return Promise.resolve(schema['~standard'].validate(copy)).then((result) =>
-    encodeResult(schema, copy, result),
+    encodeResult(schema, copy, result, mayStoreInput),
   )
 }
 
@@ -35,6 +37,7 @@ function encodeResult<Value>(
   schema: StandardSchema<Value>,
   input: unknown,
   result: SchemaResult<Value>,
+  mayStoreInput: boolean,
 ): Uint8Array | Promise<Uint8Array> {
   if (result.issues !== undefined) {
     throw new DureError(
@@ -43,7 +46,8 @@ function encodeResult<Value>(
     )
   }
   const output = toJson(result.value)
-  if (!isDeepStrictEqual(input, result.value)) return chooseStored(schema, copyValue(input), output)
+  if (!isDeepStrictEqual(input, result.value))
+    return mayStoreInput ? chooseStored(schema, copyValue(input), output) : repeatable(schema, output)
   if (!hasConvertedPart(result.value)) return utf8(output)
   try {
     const read = readBySchema(schema, JSON.parse(output))
@@ -57,6 +61,22 @@ function refuseUnreadable(cause: unknown): never {
   const message =
     'cannot store a value that its schema could not read back: make the schema accept its own output as JSON'
   throw new DureError('invalid', message, { cause })
+}
+
+/** Encodes a schema's output, provided that the schema reads it back unchanged. */
+async function repeatable<Value>(schema: StandardSchema<Value>, output: string): Promise<Uint8Array> {
+  let cause: unknown
+  try {
+    const read = await readBySchema(schema, JSON.parse(output))
+    if (isDeepStrictEqual(JSON.parse(toJson(read)), JSON.parse(output))) return utf8(output)
+  } catch (error) {
+    cause = error
+  }
+  throw new DureError(
+    'invalid',
+    'cannot store a value whose schema rejects or changes its own output, because it could not be read and written back: transform the value before the write, or convert it in both directions with a `codec`',
+    { cause },
+  )
 }
 
 /**

@@ -1,8 +1,10 @@
+import { DureError } from '../../foundation/errors.ts'
 import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { hasUnorderedScans } from '../../ports/key-value/scan-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { progressOf } from './indexes/build.ts'
 import { decodeIndexes, type StoredIndex } from './indexes/catalog.ts'
@@ -52,6 +54,38 @@ export const storedIndexes = async (
   options: ReadOptions,
 ): Promise<readonly StoredIndex[]> =>
   decodeIndexes(await store.get(new IndexLayout(keyspace).definitions, options))
+
+interface GuardOptions extends CallOptions {
+  readonly override: string
+  readonly allowDuplicates?: boolean | undefined
+}
+
+/**
+ * Refuses a write by a tool to a keyspace with a unique index, which only a program with its `by` function can enforce.
+ * `override` names the flag that sets `allowDuplicates`. Returns the names of the keyspace's indexes.
+ *
+ * The read is eventual, which needs no leader, so it does not delay a write that succeeds without one.
+ */
+export async function refuseUniqueIndexes(
+  store: KeyValueStore,
+  keyspace: string,
+  { override, allowDuplicates, ...call }: GuardOptions,
+): Promise<readonly string[]> {
+  const stored = await storedIndexes(store, keyspace, { ...call, consistency: 'eventual' }).catch(
+    (error: unknown) => {
+      // Every role that may write a key may read the definitions, so the write is refused too, with better advice.
+      if (hasCode(error, 'forbidden')) return []
+      throw error
+    },
+  )
+  const indexes = stored.filter(({ state }) => state !== 'dropping')
+  const unique = indexes.find((index) => index.unique)
+  if (unique === undefined || allowDuplicates) return indexes.map(({ name }) => name)
+  throw new DureError(
+    'invalid',
+    `the keyspace ${keyspace} has the unique index ${unique.name}, which this write cannot check: write through a program that declares the index, or use ${override} if you know that there are no duplicates`,
+  )
+}
 
 /**
  * Lists the stored indexes of one keyspace, or of all. The caller need not declare the indexes, and nothing is written.

@@ -33,8 +33,9 @@ import {
 } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
+import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
 import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
-import type { Version } from '../../ports/key-value/version.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import { type AdmittedKind, admit } from '../core/admission/admit.ts'
@@ -73,9 +74,10 @@ import { queryIndex } from './query/query-index.ts'
 import { queryStored } from './query/query-stored.ts'
 import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
+import { withUnknownFields } from './unknown-fields.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
-import { encodeJson, type ValueCodec } from './value-codec.ts'
+import { encodeJson, jsonSchemaOf, type ValueCodec } from './value-codec.ts'
 import { type KeyWrite, runInOrder, sendAfterYield, sendInOrder } from './write-order.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
@@ -86,6 +88,8 @@ export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
   /** Undefined if the keyspace declares no indexes. */
   readonly indexes: IndexSet | undefined
+  /** The schema of values that are stored as JSON. */
+  readonly schema: StandardSchema<Value> | undefined
   key(key: string): Uint8Array
   /** Converts a key of the store back to the keyspace's string key; the inverse of `key`. */
   nameOf(stored: Uint8Array): string
@@ -115,6 +119,8 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   readonly #isPlain: boolean
   readonly #isJson: boolean
   readonly #schema: StandardSchema<Value> | undefined
+  /** Like `#schema`, unless the codec is the application's own. */
+  readonly #jsonSchema: StandardSchema<Value> | undefined
   readonly #consistency: ReadLevel | undefined
   readonly #context: BlockContext | undefined
   readonly #readKind: AdmittedKind
@@ -140,6 +146,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     // Use the codec's `schema` only if it is a Standard Schema. A custom codec may have an unrelated property of that
     // name.
     this.#schema = this.#codec.schema?.['~standard'] && this.#codec.schema
+    this.#jsonSchema = options.schema ?? jsonSchemaOf(options.codec)
     this.#consistency = options.consistency
     validateLevel(this.#consistency)
     requireGuarantee(store.guarantees, { read: this.#consistency === 'eventual' ? 'eventual' : 'strong' })
@@ -207,7 +214,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     checkOptions('keyspace.put', options, joinedPutNames, notInWrites)
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
-    const encoding = this.#isPlain ? encodeJson(value) : this.#codec.encode(value as Value)
+    const encoding = this.#isPlain
+      ? encodeJson(value)
+      : this.#encode(stored, value, call?.ifVersion, call as SqlCallOptions)
     const send = (bytes: Uint8Array, left: typeof call): Promise<Written> =>
       this.#inSpan('put', () =>
         this.#admit(this.#writeKind, left, (rest) =>
@@ -435,12 +444,15 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
     }
     const call = this.#writeOptions(options)
+    const versionOf = (key: string) => changes.comparisons?.find((each) => each.key === key)?.version
     const transaction: Transaction = {
       ...(changes.idempotencyKey !== undefined && {
         idempotencyKey: scopedKey('store', changes.idempotencyKey),
       }),
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
-      operations: await Promise.all(changes.operations.map((operation) => this.#operation(operation))),
+      operations: await Promise.all(
+        changes.operations.map((each) => this.#operation(each, versionOf(each.key), call as SqlCallOptions)),
+      ),
     }
     return this.#inSpan('commit', () =>
       this.#admit(this.#writeKind, call, (left) => this.#writes.commit(transaction, left)),
@@ -452,6 +464,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     this.#handle ??= {
       store: this.#store,
       indexes: this.#indexes,
+      schema: this.#jsonSchema,
       key: (key) => this.#key(key),
       nameOf: (stored) => decodeKey(stored).key,
       range: ({ prefix, from, to }) => this.#range(prefix, from, to),
@@ -499,7 +512,26 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return inSpan({}, { name: `${verb} ${this.name}` }, run)
   }
 
-  async #operation(operation: KeyspaceOperation<unknown>): Promise<Operation> {
+  /** A write that depends on a version follows a read, so it keeps the stored fields that the schema hid from that read. */
+  #encode(key: Uint8Array, value: unknown, ifVersion: Version | undefined, call: SqlCallOptions | undefined) {
+    const encoding = this.#codec.encode(value as Value)
+    const schema = this.#jsonSchema
+    if (schema === undefined || ifVersion === undefined || ifVersion === absent) return encoding
+    const { signal, timeoutMs, tx } = call ?? {}
+    return Promise.resolve(encoding).then(async (bytes) => {
+      const stored = await this.#admit(this.#readKind, { signal, timeoutMs, ...(tx && { tx }) }, (left) =>
+        this.#store.get(key, left),
+      )
+      // Another version is merged too, so that a retry with an idempotency key sends the same bytes.
+      return stored.exists ? withUnknownFields(schema, stored.value, bytes) : bytes
+    })
+  }
+
+  async #operation(
+    operation: KeyspaceOperation<unknown>,
+    ifVersion: Version | undefined,
+    call: SqlCallOptions | undefined,
+  ): Promise<Operation> {
     const key = this.#key(operation.key)
     if (operation.kind === 'delete') return { kind: 'delete', key }
     if ((operation.kind as Operation['kind']) === 'append') {
@@ -509,7 +541,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return {
       kind: 'put',
       key,
-      value: await this.#codec.encode(operation.value as Value),
+      value: await this.#encode(key, operation.value, ifVersion, call),
       ...(ttlMs !== undefined && { ttlMs }),
       ...(lease !== undefined && { lease }),
     }

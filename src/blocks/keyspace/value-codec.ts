@@ -32,11 +32,31 @@ export const bytesCodec: ValueCodec<Uint8Array> = { encode: (value) => value, de
  * (`NaN`, a `Map`, a function …). A `Date` is stored as a string, and undefined fields are omitted.
  */
 export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): ValueCodec<Value> {
+  const codec = createJsonCodec(schema, true)
+  if (schema !== undefined) jsonSchemas.set(codec, schema)
+  return codec
+}
+
+const jsonSchemas = new WeakMap<object, StandardSchema<unknown>>()
+
+/** The schema of a codec that `jsonCodec` has returned. */
+export const jsonSchemaOf = <Value>(
+  codec: ValueCodec<Value> | undefined,
+): StandardSchema<Value> | undefined => codec && (jsonSchemas.get(codec) as StandardSchema<Value> | undefined)
+
+/** Like `jsonCodec`, for values that are read and written back. It refuses a transform that cannot repeat. */
+export const rewritableCodec = <Value>(schema?: StandardSchema<Value>): ValueCodec<Value> =>
+  createJsonCodec(schema, false)
+
+function createJsonCodec<Value>(
+  schema: StandardSchema<Value> | undefined,
+  mayStoreInput: boolean,
+): ValueCodec<Value> {
   if (schema !== undefined) checkSchema(schema)
   return {
     async encode(value) {
       try {
-        return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value)
+        return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value, mayStoreInput)
       } catch (error) {
         // Report a stack overflow as a value that is nested too deeply. It can occur before the depth check, while a
         // recursive schema validates the value or while the value is copied for an asynchronous schema.

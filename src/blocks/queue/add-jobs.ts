@@ -174,9 +174,10 @@ export async function addToAttempt<Data>(
   data: Data,
   options: JobOptions,
 ): Promise<{ readonly id: string }> {
-  const creations = joinAttempt(tx, source).writeSet(Creations)
+  const attempt = joinAttempt(tx, source)
+  attempt.countCreation(source.name, options)
   const creating = source.create(data, options)
-  creations.add(creating)
+  attempt.writeSet(Creations).add(creating)
   return { id: (await creating).id }
 }
 

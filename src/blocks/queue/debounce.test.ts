@@ -10,7 +10,10 @@ test.each([undefined, 'tenant'])(
   (key) =>
     inVirtualTime(async ({ start, sleep, runtime }) => {
       const { dure, store } = start()
-      const queue = dure.queue<number, number[]>('index', { perKey: { concurrency: 1 } })
+      const queue = dure.queue<number, number[]>('index', {
+        key: () => undefined,
+        perKey: { concurrency: 1 },
+      })
       const startMs = runtime.clock.wallMs()
       await using _worker = await queue.work(({ data, attempt }) => [
         data,

@@ -72,6 +72,12 @@ export const unclaim = (queue: string, claimed: StoredJob): Operation[] => [
   ...enqueue(queue, { ...claimed, begun: claimed.begun - 1 }),
 ]
 
+/** Like `unclaim`, and gives the job a key. Its id does not contain that key, so it needs a locator. */
+export function moveToKey(queue: string, claimed: StoredJob, group: string): Operation[] {
+  const moved = { ...claimed, identity: identityOf(claimed), isMoved: true, group }
+  return [...unclaim(queue, moved), putLocator(queue, moved)]
+}
+
 /** Writes a job as running. */
 export const putRunning = (
   queue: string,

@@ -1,4 +1,4 @@
-import { concatBytes } from '../../foundation/bytes.ts'
+import { concatBytes, equalBytes } from '../../foundation/bytes.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
@@ -43,6 +43,8 @@ export class ReadSet {
   readonly #batcher: ReadBatcher | undefined
   readonly #reads: UsedKey[] = []
   readonly #ranges: RangeComparison[] = []
+  /** The rows that `range` has returned. */
+  #listed: readonly StoredRow[] | undefined
   /** The number of requests to the store. The values of a single request come from one snapshot. */
   #requestCount = 0
   /**
@@ -77,7 +79,13 @@ export class ReadSet {
     this.#requestCount++
     const rows = await this.#requests.send(false, () => this.#readRange(range))
     this.#ranges.push({ ...range, rows })
+    this.#listed = this.#listed?.concat(rows) ?? rows
     return rows
+  }
+
+  /** The stored value of a key, if the attempt has read it by itself or in a range. */
+  storedValueOf(used: UsedKey): Uint8Array | undefined {
+    return (used.stored ?? this.#listed?.find(({ key }) => equalBytes(key, used.key)))?.value
   }
 
   /**

@@ -10,15 +10,23 @@ import type {
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { scopedKey } from '../core/key-scope.ts'
-import { noteKeyRow } from '../core/saved-keys.ts'
+import { currentHandler, noteKeyRow } from '../core/saved-keys.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 
 /** How long the result of a transaction is retained under its idempotency key. */
 const RETENTION_MS = 24 * 60 * 60_000
-const codec = jsonCodec<{ readonly result?: unknown }>()
+
+interface Row {
+  readonly result?: unknown
+  readonly owner?: string
+}
+
+const codec = jsonCodec<Row>()
 
 /** The result of a transaction that has an idempotency key. It is written in the same commit as the changes. */
 export class StoredResult {
+  /** The queue, consumer group, saga or schedule whose handler runs the transaction, if any. */
+  readonly owner = currentHandler()?.owner
   readonly #key: Uint8Array
 
   /** Throws `invalid` if the string is not a valid idempotency key. */
@@ -29,7 +37,7 @@ export class StoredResult {
   }
 
   /** Returns the result of an earlier call with this key, or undefined if there was none. */
-  async read(store: KeyValueStore, options: CallOptions): Promise<{ readonly result?: unknown } | undefined> {
+  async read(store: KeyValueStore, options: CallOptions): Promise<Row | undefined> {
     const stored = await store.get(this.#key, options)
     const isStored =
       stored.exists && (await relyOnOriginals(store, [{ key: this.#key, version: stored.version }], options))
@@ -42,6 +50,7 @@ export class StoredResult {
 
   /** Returns the write that stores the transaction's result. Throws `invalid` if it cannot be encoded as JSON. */
   async operation(result: unknown): Promise<Operation> {
-    return { kind: 'put', key: this.#key, value: utf8(resultToJson({ result })), ttlMs: RETENTION_MS }
+    const value = utf8(resultToJson({ result, owner: this.owner }))
+    return { kind: 'put', key: this.#key, value, ttlMs: RETENTION_MS }
   }
 }

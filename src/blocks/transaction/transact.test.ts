@@ -341,9 +341,7 @@ describe('errors', () => {
       const many = dure.transact((tx) => {
         for (let i = 0; i < 129; i++) tx.put(accounts, `a-${i}`, { balance: i })
       })
-      await expect(many).rejects.toThrow(
-        'the transaction writes 129 keys, including those that its options add: at most 128',
-      )
+      await expect(many).rejects.toThrow('the transaction writes more than 128 keys')
       expect(await codeOf(dure.transact(() => 1, { timeout: 5 } as object))).toBe('invalid')
     }))
 })

@@ -18,9 +18,8 @@ import { Attempt } from './attempt.ts'
 import { ConflictQueue, type Ticket } from './contention/conflict-queue.ts'
 import { prefetchTable } from './contention/ordered-commit.ts'
 import { type PriorityTables, priorityTablesFor } from './contention/priority-table.ts'
-import { checkDuplicateInSql } from './duplicate-in-sql.ts'
+import { KeyedCall } from './keyed-call.ts'
 import type { ReadSource } from './read-set.ts'
-import { ReusedKeys } from './reused-keys.ts'
 import { StoredResult } from './stored-result.ts'
 import { running, TransactionCall } from './transaction-call.ts'
 import type { Tx } from './tx.ts'
@@ -29,7 +28,8 @@ import type { Tx } from './tx.ts'
 export interface TransactOptions extends SessionOptions {
   /**
    * Makes the transaction commit at most once. For 24 hours, a later call with the same key returns the stored result
-   * without running the function, even if it is a different function. Give each transaction its own key.
+   * without running the function. Give each transaction its own key: a call throws `invalid` if its request or handler,
+   * or another queue, consumer group, saga or schedule, has used the key for another transaction.
    */
   readonly idempotencyKey?: string | undefined
   /**
@@ -41,7 +41,7 @@ export interface TransactOptions extends SessionOptions {
    * Joins an open SQL transaction in the PostgreSQL database that holds the store: both commit, or neither does. Other
    * writers do not wait if the function calls only `tx.add`, `tx.publish`, `tx.start` or `tx.confirm`. If it also uses
    * a keyspace, or if `idempotencyKey` is set, they wait until the SQL transaction ends, so make this call its last
-   * step. A duplicate key throws `not-unique` if the SQL transaction has written: roll it back.
+   * step. A duplicate key throws `not-unique`: roll the SQL transaction back.
    */
   readonly tx?: OpenTransaction | undefined
 }
@@ -65,7 +65,7 @@ export class Transactions {
   readonly #readPolicy: AdaptiveConsistency
   readonly #readBatcher: ReadBatcher
   readonly #commitBatcher: CommitBatcher
-  readonly #reusedKeys: ReusedKeys
+  readonly #currentCall: () => object | undefined
   #openCount = 0
   /** How many transactions have finished, and how many times their functions have run, including retries. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
@@ -75,7 +75,7 @@ export class Transactions {
     this.#context = context
     this.#tables = priorityTablesFor(context)
     this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
-    this.#reusedKeys = new ReusedKeys(context, currentCall)
+    this.#currentCall = currentCall
     this.#readBatcher = new ReadBatcher(context)
     this.#commitBatcher = new CommitBatcher(context)
   }
@@ -116,6 +116,7 @@ export class Transactions {
     // Inside the application's SQL transaction, writes can be staged: deferred until that transaction commits. An
     // idempotency key rules this out, because the caller must learn now whether the key was already used.
     const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
+    const keyed = storedResult && new KeyedCall(storedResult, tx !== undefined, this.#currentCall())
     this.#openCount++
     const { contender } = run
     let ticket: Ticket | undefined
@@ -124,8 +125,7 @@ export class Transactions {
         const earlier =
           storedResult && (await run.requests.send(false, () => storedResult.read(store, run.callOptions())))
         if (earlier !== undefined) {
-          if (tx !== undefined) await checkDuplicateInSql(this.#context, idempotencyKey!, run.callOptions())
-          this.#reusedKeys.resolved(idempotencyKey, true)
+          keyed!.checkDuplicate(earlier.owner)
           return earlier.result as Result
         }
         const { consistency } = this.#readPolicy
@@ -139,16 +139,14 @@ export class Transactions {
         )
         const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(attempt, () => skipsQueue || !this.#mustWait(attempt))
-        if (done !== undefined) {
-          this.#reusedKeys.resolved(idempotencyKey, false)
-          return done.result
-        }
+        if (done !== undefined) return done.result
         const isFirstInProcess = skipsQueue || !this.#mustWait(attempt)
         if (!skipsQueue) ticket = this.#conflicts.enqueue(attempt.keys)
         await contender.awaitTurn(attempt, isFirstInProcess ? undefined : ticket!.ready)
         if (!isFirstInProcess && this.#conflicts.size > CONFLICTS_IN_OVERLOAD) run.requireSpareTime()
       }
     } catch (error) {
+      keyed?.failed()
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
     } finally {
       if (contender.hasPriority) await contender.releasePriority()

@@ -1,4 +1,5 @@
 import type { Stored } from '../../ports/key-value/key-value-store.ts'
+import type { StandardSchema } from '../keyspace/standard-schema.ts'
 
 /**
  * A key that a transaction has read or written.
@@ -19,6 +20,10 @@ export class UsedKey {
   /** The value to write, or undefined for a deletion. */
   value: Uint8Array | Promise<Uint8Array> | undefined
   ttlMs: number | undefined
+  /** The schema that has encoded `value` as JSON, if any. */
+  schema: StandardSchema<unknown> | undefined
+  /** Whether the attempt has deleted the key, so that a later put keeps nothing of the stored value. */
+  wasDeleted = false
 
   constructor(keyspace: string, name: string, key: Uint8Array) {
     this.keyspace = keyspace

@@ -3,6 +3,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { parseAddress, type StoreAddress } from '../../transfer/copy/addresses.ts'
 import type { CommandContext } from '../command-context.ts'
+import { allowDuplicatesOption } from '../index/index-checks.ts'
 import { copyKeyspace, isKeyspaceCopy } from '../keyspace/copy-keyspace.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -16,6 +17,7 @@ interface CopyCommandOptions extends GlobalOptions, TargetOptions {
   readonly fromPrefix?: string
   readonly allowNested?: boolean
   readonly dropTtls?: boolean
+  readonly allowDuplicates?: boolean
   readonly waitMs: number
   readonly allowConnected?: boolean
   readonly seal?: boolean
@@ -43,6 +45,7 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
     .option('--to <store>', 'an empty directory, postgres://… or env:NAME', secretUrl(context))
     .option('--to-keyspace <name>', 'copy --keyspace into this keyspace of the same store')
     .option('--drop-ttls', 'with --to-keyspace: make every key permanent')
+    .addOption(allowDuplicatesOption())
   withTargetOptions(command)
     .option('--from-schema <name>', 'schema of a PostgreSQL source (default: dure)')
     .option('--from-prefix <prefix>', 'keyPrefix of an etcd source')
@@ -70,6 +73,8 @@ async function copy(context: CommandContext, options: CopyCommandOptions): Promi
     const example = 'dure copy --from ./data --to postgres://app@127.0.0.1/shop'
     throw new DureError('invalid', `copy needs both --from and --to, for example: ${example}`)
   }
+  if (options.allowDuplicates)
+    throw new DureError('invalid', '--allow-duplicates applies only to --to-keyspace: omit it')
   if (options.dropTtls) throw new DureError('invalid', '--drop-ttls applies only to --to-keyspace: omit it')
   const from = parseAddress('--from', options.from)
   checkSealFlags(from, options)

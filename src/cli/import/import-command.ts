@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander'
 import type { FileOptions } from '../../transfer/formats/read-file.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { type CommandContext, withStore, writeJson } from '../command-context.ts'
+import { allowDuplicatesOption } from '../index/index-checks.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -18,6 +19,7 @@ const CASSANDRA_CONCURRENCY = 32
 interface ImportFlags extends FileOptions {
   readonly key?: string
   readonly concurrency?: number
+  readonly allowDuplicates?: boolean
   readonly ttl?: number
   readonly dropTtls?: boolean
   readonly dropSiblings?: boolean
@@ -57,6 +59,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       `maximum number of records in flight (default: ${IMPORT_CONCURRENCY}; on Cassandra, ${CASSANDRA_CONCURRENCY})`,
       wholeNumber(1, 65_536),
     )
+    .addOption(allowDuplicatesOption())
     .optionsGroup('CSV options:')
     .option('--types <column=type,...>', 'convert columns to number, boolean or json', columnTypes)
     .addOption(new Option('--decimal <mark>', 'decimal mark of number columns').choices(['point', 'comma']))

@@ -15,7 +15,7 @@ import { type Imported, importRecords } from '../../transfer/import/import-recor
 import { importTarget } from '../../transfer/import/import-target.ts'
 import { parseKeyTemplate } from '../../transfer/import/key-template.ts'
 import { type CommandContext, say } from '../command-context.ts'
-import { indexWarnings } from '../index/index-warnings.ts'
+import { checkIndexes, untypedWarning } from '../index/index-checks.ts'
 import { Progress, progressBar } from '../output/progress.ts'
 
 export interface ImportSource extends FileOptions {
@@ -25,6 +25,7 @@ export interface ImportSource extends FileOptions {
   readonly template: string | undefined
   readonly keyspace: string
   readonly concurrency: number
+  readonly allowDuplicates?: boolean | undefined
   readonly ttlMs?: number | undefined
   readonly dropTtls?: boolean | undefined
   readonly dropSiblings?: boolean | undefined
@@ -69,8 +70,8 @@ export async function runImport(
     progress.abandon()
     say(context, `${context.styles.stderr('warn', 'warning')}   ${printable(message)}`)
   }
-  const { unique, untyped } = await indexWarnings(store, keyspace, signal)
-  if (unique !== undefined) warn(unique)
+  const { allowDuplicates } = source
+  const indexes = await checkIndexes(store, keyspace, { signal, timeoutMs: PATIENCE_MS, allowDuplicates })
   let isTable = false
   let hasWarnedOfExport = false
   const isExported = (record: Readonly<Record<string, unknown>>): boolean => {
@@ -81,7 +82,7 @@ export async function runImport(
   }
   const onTable = (): void => {
     isTable = true
-    if (untyped !== undefined && source.types === undefined) warn(untyped)
+    if (indexes.length > 0 && source.types === undefined) warn(untypedWarning(keyspace, indexes))
   }
   const fileRecords = readFile(chunks(), { ...source, name, keyFields: key?.fields, warn, onTable })
   try {

@@ -32,7 +32,7 @@ test('indexes are listed, and dropped after a confirmation', async () => {
   expect((await dure.keyspace('users').get('ann')).value).toBe('a@b.c')
 })
 
-test('writes from the command line warn of indexes, and the list shows what they left', async () => {
+test('writes from the command line need a flag if an index is unique, and the list shows what they left', async () => {
   const model = new ReferenceModel()
   const run = (line: string, stdin = '') =>
     runInProcess(['--connect', '127.0.0.1:7001', ...line.split(' ')], {
@@ -42,18 +42,26 @@ test('writes from the command line warn of indexes, and the list shows what they
   const users = new Dure(new ReferenceStore(model)).keyspace<{ email: string }>('users', {
     indexes: { email: { by: ({ email }) => email, unique: true } },
   })
-  const unique = 'users has the unique index email'
+  const unique = 'the keyspace users has the unique index email'
   await users.put('ann', { email: 'a@b.c' })
   await run('put ann {"email":"a@b.c"} --keyspace old')
-  expect((await run('copy --keyspace old --to-keyspace users')).stderr).toContain(unique)
   const csv = 'key,email,age\nbob,a@b.c,7\n'
+  for (const line of [
+    'copy --keyspace old --to-keyspace users',
+    'keyspace copy old users',
+    'import - --key {key} --keyspace users',
+    'put cy 1 --keyspace users',
+  ])
+    expect((await run(line, csv)).stderr).toContain(unique)
+  expect(await Array.fromAsync(users.list())).toHaveLength(1)
+  expect((await run('copy --keyspace old --to-keyspace users --allow-duplicates')).stderr).toContain('done')
   expect((await run('import -', csv)).stderr).toContain('for example --key "{key}"')
   expect((await run('import - --key {key}', csv)).stderr).not.toContain('warning')
-  const imported = 'import - --key {key} --keyspace users'
-  expect((await run(imported, csv)).stderr).toMatch(/unique index email.*\n.*without --types.*\nimported/)
+  const imported = 'import - --key {key} --keyspace users --allow-duplicates'
+  expect((await run(imported, csv)).stderr).toMatch(/index email.*without --types.*\nimported/)
   expect((await run(`${imported} --types age=number`, csv)).stderr).not.toContain('--types')
   expect((await run(imported, '{"key":"bob","email":"a@b.c"}')).stderr).not.toContain('--types')
-  expect((await run('put cy {"email":"c@b.c"} --keyspace users')).stderr).toContain(unique)
+  expect((await run('put cy {"email":"c@b.c"} --keyspace users --allow-duplicates')).stderr).toContain('done')
   expect((await run('index list')).stdout).toContain('ready, 2 rows not yet indexed')
 
   await expect(users.index('email').ready()).rejects.toMatchObject({ code: 'not-unique' })

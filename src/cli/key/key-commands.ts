@@ -9,13 +9,12 @@ import { displayWidth, printable } from '../../terminal/style.ts'
 import { jsonLine, type ShownValue, showValue } from '../../terminal/value.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
-import { indexWarnings } from '../index/index-warnings.ts'
+import { allowDuplicatesOption, checkIndexes } from '../index/index-checks.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { otherThanJson } from '../output/other-than-json.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { timeToLive } from '../parse/time-to-live.ts'
-import { sayWarning } from '../removal.ts'
 
 export function addKeyCommands(program: Command, context: CommandContext): void {
   withExamples(program.command('put <key> <value>'), [
@@ -31,6 +30,7 @@ export function addKeyCommands(program: Command, context: CommandContext): void 
       'in a primary-replica keyspace, the number of nodes that must acknowledge the write',
       wholeNumber(1, 7),
     )
+    .addOption(allowDuplicatesOption())
     .action((key, value, _own, command) => put(context, key, value, command.optsWithGlobals()))
 
   withExamples(program.command('get <key> [more...]'), [
@@ -63,24 +63,25 @@ async function put(
   context: CommandContext,
   key: string,
   text: string,
-  options: GlobalOptions & { readonly ttl?: number; readonly acknowledge?: number },
+  options: GlobalOptions & {
+    readonly ttl?: number
+    readonly acknowledge?: number
+    readonly allowDuplicates?: boolean
+  },
 ): Promise<void> {
-  const { keyspace, timeoutMs, acknowledge, ttl: ttlMs } = options
+  const { keyspace, timeoutMs, acknowledge, allowDuplicates, ttl: ttlMs } = options
   const stored = encodeKey(keyspace, key)
   const value = text === '-' ? new Uint8Array(await buffer(context.shell.stdin)) : utf8(text)
   checkDepthIfJson(value)
   const signal = context.shell.interrupted
   const { version } = await withStore(context, options, 'put', async (store) => {
-    const written = await store.put(stored, value, {
+    await checkIndexes(store, keyspace, { timeoutMs, signal, allowDuplicates })
+    return store.put(stored, value, {
       timeoutMs,
       signal,
       ...(ttlMs !== undefined && { ttlMs }),
       ...(acknowledge !== undefined && { acknowledge }),
     })
-    // Check the indexes after the write, so that an unreachable store does not cost two timeouts.
-    const { unique } = await indexWarnings(store, keyspace, signal)
-    if (unique !== undefined) sayWarning(context, unique)
-    return written
   })
   if (options.json) return writeJson(context, { key, version })
   say(context, `${context.styles.stderr('good', 'done')}  ${printable(key)} is at version ${version}`)

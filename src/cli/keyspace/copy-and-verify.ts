@@ -9,7 +9,7 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, writeJson } from '../command-context.ts'
-import { indexWarnings } from '../index/index-warnings.ts'
+import { checkIndexes } from '../index/index-checks.ts'
 import type { GlobalOptions } from '../options.ts'
 import { Progress } from '../output/progress.ts'
 import { sayWarning } from '../removal.ts'
@@ -36,6 +36,7 @@ const NO_DEADLINES: ReadonlyMap<string, number> = new Map()
 
 export interface KeyspaceCopyOptions extends GlobalOptions {
   readonly dropTtls?: boolean
+  readonly allowDuplicates?: boolean
 }
 
 /** The keyspace `from` of `store` is copied to the keyspace `to` of `targetStore`, which may be the same store. */
@@ -91,9 +92,8 @@ export async function copyAndVerify(
     targetStore.guarantees.commit === 'key'
       ? 'the target store has no indexes'
       : `declare them for ${to}, which must be an ordinary keyspace for that`
-  const { unique } = await indexWarnings(targetStore, to, call.signal)
+  await checkIndexes(targetStore, to, { ...call, allowDuplicates: options.allowDuplicates })
   const warnings = [
-    ...(unique === undefined ? [] : [unique]),
     ...(own ? lostExpiries(own, { from, to, holdsTtls }) : []),
     ...((await store.get(new IndexKeys(from).definitions, call)).exists
       ? [`the indexes of ${from} are not copied: ${indexAdvice}`]

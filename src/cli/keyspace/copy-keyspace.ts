@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, withStore } from '../command-context.ts'
+import { allowDuplicatesOption } from '../index/index-checks.ts'
 import { copyAndVerify, type KeyspaceCopyOptions } from './copy-and-verify.ts'
 
 interface Names {
@@ -16,6 +17,7 @@ export function addCopyKeyspaceCommand(keyspace: Command, context: CommandContex
     .description('copy a keyspace to a new name or into Cassandra, and verify the copy')
     .option('--to <url>', 'cassandra://host:port,.../keyspace?copies=3 (default: the same store)')
     .option('--drop-ttls', 'make every key permanent')
+    .addOption(allowDuplicatesOption())
     .action((from: string, to: string = from, own, command) =>
       own.to === undefined
         ? copyWithinStore(context, { from, to }, command.optsWithGlobals())
@@ -38,6 +40,7 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
     (option) =>
       option.long !== '--to-keyspace' &&
       option.long !== '--drop-ttls' &&
+      option.long !== '--allow-duplicates' &&
       command.getOptionValueSource(option.attributeName()) === 'cli',
   )
   if (other !== undefined) {

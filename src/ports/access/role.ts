@@ -143,8 +143,9 @@ function keysOf(keys: string, access: Access): readonly Permission[] | undefined
   const own = rest.endsWith('*')
     ? keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)
     : oneKey(`${space}\0${rest}`, access)
-  // Every transaction compares the contention flag of the keyspaces that it writes.
-  return access === 'write' ? [own, oneKey(`+priority\0${space}\0`, 'read')] : [own]
+  // Every transaction compares the contention flag of the keyspaces that it writes, and tools look for unique indexes.
+  const checked = [`+priority\0${space}\0`, `${INDEX_KEYSPACE}\0${space}\0defs`]
+  return access === 'write' ? [own, ...checked.map((key) => oneKey(key, 'read'))] : [own]
 }
 
 function oneKey(key: string, access: Access): Permission {

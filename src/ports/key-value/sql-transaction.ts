@@ -59,8 +59,6 @@ export interface SqlStaging {
     row: { readonly key: Uint8Array; readonly value: Uint8Array },
     operations: readonly Operation[],
   ): Promise<boolean>
-  /** Whether an open SQL transaction has written or locked a row. */
-  hasWritten?(options: CallOptions & { readonly tx: SqlTransaction }): Promise<boolean>
 }
 
 /** Casts a store so that its optional `stage` method can be called. */

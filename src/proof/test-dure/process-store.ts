@@ -56,7 +56,6 @@ export class ProcessStore implements Port.KeyValueStore {
   /** The leases that this process holds. They are kept alive without keep-alive timers while the process runs. */
   readonly leases = new Set<ReferenceLease>()
   readonly stage: SqlStaging['stage']
-  readonly hasWritten: SqlStaging['hasWritten']
   readonly #store: ReferenceStore
   readonly #owner: StoreOwner
 
@@ -66,7 +65,6 @@ export class ProcessStore implements Port.KeyValueStore {
     this.#owner = owner
     this.guarantees = { ...this.#store.guarantees, engine: 'memory', ...(sql && { sqlTransactions: true }) }
     this.stage = sql && ((staged, options) => this.#call(() => sql.stage(staged, options)))
-    this.hasWritten = sql && ((options) => this.#call(() => sql.hasWritten(options)))
   }
 
   get(key: Uint8Array, options?: Port.ReadOptions): Promise<Port.Stored> {

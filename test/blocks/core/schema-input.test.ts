@@ -59,7 +59,12 @@ test('every way to start a saga takes the input of the schema', async () => {
 
 test('keyspaces, caches and blobs take the input of the schema, and return its output', async () => {
   await using dure = await testDure()
-  const bills = dure.keyspace('bills', { schema, indexes: { tenant: { by: ({ tenant }) => tenant } } })
+  // A keyspace must be able to read back its output.
+  const cents = z.union([z.number(), schema.shape.cents])
+  const bills = dure.keyspace('bills', {
+    schema: schema.extend({ cents }),
+    indexes: { tenant: { by: ({ tenant }) => tenant } },
+  })
   await bills.put('a', input)
   await bills.commit({ operations: [{ kind: 'put', key: 'b', value: input }] })
   const own = await dure.transact((tx) => {

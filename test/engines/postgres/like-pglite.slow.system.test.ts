@@ -132,8 +132,6 @@ describe.each(requirePostgres() ? ['PostgreSQL', 'PGlite'] : ['PGlite'])('{ tx }
     await transact()
     await tx.query('commit')
     await tx.query('begin')
-    expect(await failure(transact())).toBe('none')
-    await tx.query('insert into items values (1)')
     expect(await failure(transact())).toBe('not-unique')
     expect(await jobs()).toEqual([1])
   })

@@ -24,7 +24,7 @@ export interface Subject {
 
 export function queueSubject({ world, setup, items }: History): Subject {
   const { perKey, concurrency, batch, quota } = setup
-  const queueOf = (dure: Dure) => dure.queue<number, void>('hooks', { perKey })
+  const queueOf = (dure: Dure) => dure.queue<number, void>('hooks', { key: () => undefined, perKey })
   return {
     controls: queueOf,
     work(process) {

@@ -22,7 +22,7 @@ export interface Task extends Origin {
 export const INSTANT: Work = { durationMs: 0, ignoresSignal: false }
 
 export const tasksOf = (dure: Dure, { hasHistory, perKey }: Setup) =>
-  dure.queue<Task, string>('tasks', { history: hasHistory ? {} : undefined, perKey })
+  dure.queue<Task, string>('tasks', { history: hasHistory ? {} : undefined, key: () => undefined, perKey })
 
 export const statementName = ({ name, generation }: Pick<Input, 'name' | 'generation'>, at: number | 'end') =>
   `${name}/${generation}.${at}`

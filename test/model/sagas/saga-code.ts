@@ -22,7 +22,7 @@ export class SagaCode {
     const { queue, queuePerKey, child, perKey } = history.setup
     this.#history = history
     this.#process = process
-    this.#queue = process.dure.queue('tasks', { ...queue, perKey: queuePerKey })
+    this.#queue = process.dure.queue('tasks', { ...queue, key: () => undefined, perKey: queuePerKey })
     this.#child = process.dure.saga('child', this.#body, { ...child, perKey })
   }
 

@@ -119,7 +119,7 @@ class SchedulesApplication implements Application<Operation> {
   }
 
   #queueOf(dure: Dure): Queue<number, void> {
-    return dure.queue('digests', { ...this.#setup.queue, perKey: this.#setup.perKey })
+    return dure.queue('digests', { ...this.#setup.queue, key: () => undefined, perKey: this.#setup.perKey })
   }
 
   #when(everyMs: number): { cron: string } | { everyMs: number } {

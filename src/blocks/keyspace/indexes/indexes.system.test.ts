@@ -250,7 +250,7 @@ test('an update with a unique index takes one read and one commit', async () => 
   }
 })
 
-test('an empty read with a value of the wrong shape is reported', async () => {
+test('an empty read with a value of the wrong shape is refused', async () => {
   const { dure, events } = await setUp()
   const pairs = dure.keyspace<Item>('pairs', {
     indexes: { n: indexes.n, pair: { by: ({ n }) => ['a', n] } },
@@ -259,16 +259,14 @@ test('an empty read with a value of the wrong shape is reported', async () => {
   await pairs.index('pair').list({ prefix: ['b'] })
   await pairs.index('n').list({ equals: 2 })
   expect(events).toEqual([])
-  await pairs.index('pair').list({ prefix: 'a' })
-  expect(events).toEqual(['index-lookup-shape'])
+  await expect(pairs.index('pair').list({ prefix: 'a' })).rejects.toMatchObject({ code: 'invalid' })
 })
 
 test('a bound is accepted if any value has its type, and is also checked by a scan', async () => {
-  const { dure, events, items, plain } = await setUp()
+  const { dure, items, plain } = await setUp()
   await plain.put('a', { n: 1 })
   await expect(items.query({ index: { name: 'n', to: '5' } })).rejects.toThrow('pass a number')
-  await items.index('n').list({ equals: '1' })
-  expect(events).toEqual(['index-lookup-shape'])
+  await expect(items.index('n').list({ equals: '1' })).rejects.toThrow('pass a number')
   const mixed = dure.keyspace<Item>('mixed', { indexes: { any: { by: ({ code, n }) => code ?? n } } })
   await mixed.put('a', { n: 1 })
   await mixed.put('b', { n: 1, code: 'x' })

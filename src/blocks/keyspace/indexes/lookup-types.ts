@@ -1,5 +1,4 @@
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
-import { logOf } from '../../core/monitor.ts'
 import type { Catalog } from './catalog.ts'
 import type { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
@@ -13,7 +12,6 @@ const OPTIONS = ['from', 'to', 'equals', 'prefix'] as const
 
 /** A value of a lookup, or one element of a compound value. */
 interface Part {
-  readonly isBound: boolean
   readonly description: string
   readonly offset: number
   /** The index values that are compared with this part, because their earlier elements are equal. */
@@ -25,7 +23,7 @@ interface Part {
 
 /**
  * Detects a lookup with a type that no compared index value has. Values sort by type first, so such a bound would select
- * all rows or none, and is refused. `equals` and `prefix` rightly find nothing, and only log a warning.
+ * all rows or none, and `equals` would miss the row that the caller means. Both are refused.
  */
 export class LookupTypes {
   readonly #set: IndexSet
@@ -68,19 +66,13 @@ export class LookupTypes {
     }
   }
 
-  /** Refuses the lookup, or warns, if the observed rows have only other types. */
+  /** Refuses the lookup if the observed rows have only other types. */
   report(): void {
-    const { context, where } = this.#set.space
-    for (const { isBound, description, otherType } of this.#unchecked()) {
+    const { where } = this.#set.space
+    for (const { description, otherType } of this.#unchecked()) {
       if (otherType === undefined) continue
       const found = `${where}: ${description}, but the index has no such value to compare it with`
-      const advice = `pass ${otherType}, as \`by\` returns`
-      if (isBound) refuseArgument(found, advice)
-      this.#set.checkedLookups.add(description)
-      logOf(context).warnOnce(
-        { event: 'index-lookup-shape', where, index: this.#index.name },
-        `${found}: ${advice}`,
-      )
+      refuseArgument(found, `pass ${otherType}, as \`by\` returns`)
     }
   }
 
@@ -97,7 +89,6 @@ function partsOf(index: string, option: (typeof OPTIONS)[number], value: unknown
     const start = encoded.slice(0, offset)
     const { name, from, to } = typeAt(encoded, offset)
     return {
-      isBound: option === 'from' || option === 'to',
       description: `${element === 0 ? '' : `element ${element} of `}${subject} is ${name}`,
       offset,
       compared: { from: start + VALUES_FROM, to: start + VALUES_TO, reverse: false },

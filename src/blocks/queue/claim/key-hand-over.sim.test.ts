@@ -11,7 +11,7 @@ import type { Job, WorkOptions } from '../job-handler.ts'
 import { kindOf } from '../job-rows.ts'
 
 const JOB_MS = 10
-const ordered = { perKey: { concurrency: 1 } }
+const ordered = { key: () => undefined, perKey: { concurrency: 1 } }
 const numbers = (length: number): number[] => Array.from({ length }, (_, at) => at)
 const named = (key: string, length: number): string[] => numbers(length).map((at) => `${key}${at}`)
 

@@ -220,7 +220,7 @@ async function runScenario(processes: Processes, wakeUp: WakeUp, fixed: Fixed = 
     for (;;) {
       // Retry until the worker starts, because the simulated network can also make `work` itself fail.
       const worker = await dure
-        .queue<Data>('jobs', { perKey })
+        .queue<Data>('jobs', { key: () => undefined, perKey })
         .work(handler, options)
         .catch(() => undefined)
       if (worker === undefined) continue

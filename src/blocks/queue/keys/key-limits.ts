@@ -33,7 +33,7 @@ export interface PerKey {
 export interface KeyOptions<Data> {
   /**
    * Returns the key of a job or a saga run, such as its tenant. Workers serve the keys in round-robin order, so the
-   * backlog of one key does not delay the others. Work without a key (`undefined`) is not limited.
+   * backlog of one key does not delay the others. Work for which it returns `undefined` is not limited.
    */
   readonly key?: ((data: Data) => string | undefined) | undefined
   /**
@@ -85,26 +85,6 @@ export function keyOf<Data>(
   return refuseArgument(
     `${explicit === undefined ? 'the key function returned' : 'key is'} ${described(key)}`,
     `use a string of 1 to ${KEY_CHARACTERS_MAX} characters (convert a number with String(…)), or undefined for no key`,
-  )
-}
-
-/** Warns once if a job has no key although the worker's `key` function would give it one. */
-export function warnOfMissingKey<Data>(
-  context: BlockContext,
-  where: string,
-  { key }: KeyOptions<Data>,
-  { id, data }: { readonly id: string; readonly data: Data },
-): void {
-  try {
-    if (key?.(data) === undefined) return
-  } catch {
-    // The `key` function throws for this data, so it would give the job no key either. There is nothing to warn about.
-    return
-  }
-  logOf(context).warnOnce(
-    { event: 'job-without-key', where, job: id },
-    `${where}: job ${id} was added without a key, so perKey and round-robin do not apply to it: give the producer the same key function, or pass { key } to add`,
-    `job-without-key ${where}`,
   )
 }
 

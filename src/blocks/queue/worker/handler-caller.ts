@@ -19,11 +19,12 @@ import {
   resultOf,
   unstorableResult,
 } from '../job-outcome.ts'
-import { type KeyOptions, warnOfMissingKey } from '../keys/key-limits.ts'
+import type { KeyOptions } from '../keys/key-limits.ts'
+import { assignsKeys, missingKeyOf } from '../keys/missing-key.ts'
 import { awaitSchema } from './await-schema.ts'
 import type { BatchCollector } from './batch-collector.ts'
 import type { Attempt } from './handler-job.ts'
-import { isSnooze, Unclaim } from './job-failures.ts'
+import { isSnooze, MoveToKey, Unclaim } from './job-failures.ts'
 
 export interface CallerDefinition<Data, Result> extends QueueReader<Data> {
   readonly keys: KeyOptions<Data>
@@ -63,7 +64,7 @@ export class HandlerCaller<Data, Result> {
     slot: Slot,
   ): Promise<EncodedOutcome> {
     const { claimed, run, refusal, exhaustion } = attempt
-    const { read, handler } = this.#definition
+    const { queue, keys, read, handler } = this.#definition
     try {
       if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
       job.data = await read(claimed.data, (validating) => awaitSchema(this.#definition, attempt, validating))
@@ -72,6 +73,10 @@ export class HandlerCaller<Data, Result> {
     }
     // Only now, because `onError` needs the data of a job whose last attempt has crashed.
     if (exhaustion !== undefined) throw exhaustion
+    if (claimed.group === undefined && assignsKeys(keys)) {
+      const key = await missingKeyOf(queue, keys, { bytes: claimed.data, data: job.data })
+      if (key !== undefined) throw new MoveToKey(key)
+    }
     const call = (isLate = false): Promise<EncodedOutcome> => {
       // The attempt may have been cancelled or released while its data was read, or while it waited for its turn.
       if (run.interruption !== undefined) throw run.interruption
@@ -87,9 +92,8 @@ export class HandlerCaller<Data, Result> {
 
   #callHandler(attempt: Attempt, job: Job<Data>, { member }: Slot): Promise<EncodedOutcome> {
     const { claimed } = attempt
-    const { queue, keys, handler } = this.#definition
+    const { queue, handler } = this.#definition
     const span = (): SpanDescriptor => messageSpan('process', queue, job, claimed.name)
-    if (job.key === undefined) warnOfMissingKey(this.#context, this.#where, keys, job)
     if (typeof handler !== 'function') {
       // Without the runtime, a test clock does not wait for a job whose batch is filling.
       const { isTraced } = this.#context

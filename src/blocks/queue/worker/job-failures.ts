@@ -56,6 +56,16 @@ export class Rebatch extends Snooze {}
 /** Returns a job whose handler was not called to its position, with its expiry. */
 export class Unclaim extends Snooze {}
 
+/** Returns a job without a key to the queue, under this key. The attempt does not count. */
+export class MoveToKey extends Unclaim {
+  readonly key: string
+
+  constructor(key: string) {
+    super(0)
+    this.key = key
+  }
+}
+
 /** A debounced job's failure is over once a later job with its key has succeeded. */
 export const healthIdOf = ({ id, debounce }: StoredJob): string =>
   debounce ? `debounce ${debounce.key}` : id

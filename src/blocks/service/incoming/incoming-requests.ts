@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { DureError } from '../../../foundation/errors.ts'
 import type { LogEventName } from '../../../foundation/log-events.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
@@ -43,10 +44,7 @@ type RequestHead = Pick<IncomingRequest, 'header' | 'method' | 'path'>
  * The requests whose idempotency key has been claimed. If the middleware is mounted twice on a route, the second
  * instance finds the request here and does not claim the key again.
  */
-const claimedRequests = new WeakMap<
-  object,
-  { readonly caller: string | undefined; isUnidentified: boolean }
->()
+const claimedRequests = new WeakMap<object, object>()
 
 /** Returns the `idempotency-key` header of a request. Undefined for GET, HEAD and OPTIONS, which ignore it. */
 export const idempotencyKeyOf = (request: RequestHead): string | undefined =>
@@ -134,20 +132,19 @@ export class IncomingRequests {
     }
     const { native, options } = request
     const caller = callerIdOf(await options.callerOf(native))
+    const settings = { ...options, callerOf: caller }
     const outer = claimedRequests.get(native)
     if (outer !== undefined) {
-      this.#warnOnce(
-        'idempotent-mounted-twice',
-        'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
-      )
-      // The outer middleware stores the response. If it sees another caller, such as 'public', it could replay the
-      // response to a different user.
-      if (caller !== outer.caller) outer.isUnidentified = true
+      // The outer instance stores the response. With another caller, such as 'public', it would replay it to other users.
+      if (!isDeepStrictEqual(settings, outer))
+        throw new DureError(
+          'invalid',
+          'idempotent() is mounted twice on this route, with different options or callers, and only the first would apply: mount it once per route',
+        )
       await responder.run(false)
       return undefined
     }
-    const state = { caller, isUnidentified: caller === undefined }
-    if (state.isUnidentified) {
+    if (caller === undefined) {
       this.#warnOnce(
         'caller-not-identified',
         'callerOf returned no id for a request with an idempotency-key, so its response is not replayed, and retries get 409; run authentication before idempotent()',
@@ -172,7 +169,7 @@ export class IncomingRequests {
     if (result.kind !== 'new')
       return { ...withEarlierHeaders(responseFor(result), earlier), isFinal: result.kind === 'stored' }
     const { claim } = result
-    claimedRequests.set(native, state)
+    claimedRequests.set(native, settings)
     const idempotencyKey = this.#handlerKey(claim, key)
     let response: HandlerResponse = { status: 500, reason: unreplayableBecause.missing }
     try {
@@ -182,7 +179,7 @@ export class IncomingRequests {
       })
     } finally {
       claimedRequests.delete(native)
-      if (state.isUnidentified)
+      if (caller === undefined)
         response = { status: response.status, reason: unreplayableBecause.unidentified }
       await this.#record(claim, response, earlier)
     }

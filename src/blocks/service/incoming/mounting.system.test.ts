@@ -117,12 +117,14 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     expect([await send(), await send(), await send()]).toEqual(['run 1', 'run 2', 'run 1'])
   })
 
-  test('a second instance passes the request through, and is logged', async () => {
+  test('a second instance passes the request through, unless it differs from the first', async () => {
     const { dure, handler, warnings } = setUp()
-    const send = await serve(dure, [PUBLIC, { ...PUBLIC, rerunAfterCrash: true }], handler)
-    expect([await send(), await send(), warnings()]).toEqual(['run 1', 'run 1', ['idempotent-mounted-twice']])
-    const scoped = await serve(dure, [PUBLIC, { callerOf: () => 'alice' }], handler)
-    expect([await scoped('other'), await scoped('other')]).toEqual(['run 2', 409])
+    const send = await serve(dure, [PUBLIC, { ...PUBLIC }], handler)
+    expect([await send(), await send(), warnings()]).toEqual(['run 1', 'run 1', []])
+    for (const second of [{ callerOf: () => 'alice' }, { ...PUBLIC, rerunAfterCrash: true }]) {
+      const twice = await serve(dure, [PUBLIC, second], handler)
+      expect(await twice(`key-${Object.keys(second).length}`)).toContain('mounted twice')
+    }
   })
 
   test('named services have their own keys', async () => {
@@ -139,7 +141,7 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     expect([await pay('earlier'), new Set(runs).size]).toEqual(['run 1', 3])
   })
 
-  test('two transactions with one key are logged, unlike those with derived keys and a later retry', async () => {
+  test('two transactions with one key are refused, unlike those with derived keys and a later retry', async () => {
     const { dure, warnings } = setUp()
     let keys = ['k/debit', 'k/credit']
     const send = await serve(dure, [PUBLIC], async () => {
@@ -148,7 +150,7 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     })
     expect([await send('a'), await send('b'), warnings()]).toEqual(['done', 'done', []])
     keys = ['same', 'same']
-    expect([await send('c'), warnings()]).toEqual(['done', ['idempotency-key-reused']])
+    expect(await send('c')).toContain('give each transaction its own key')
   })
 })
 

@@ -7,7 +7,7 @@ import {
   noOpenTransaction,
   serialized,
 } from '../../../engines/postgres/write/serialized-transaction.ts'
-import { ASSIGNED_XID, validateStaged } from '../../../engines/postgres/write/staging.ts'
+import { validateStaged } from '../../../engines/postgres/write/staging.ts'
 import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
@@ -24,6 +24,7 @@ import type { AttachedWrite } from './attached-writes.ts'
 import type { SqlSession } from './sql-session.ts'
 
 const TIMEOUT_MS = 5_000
+const ASSIGNED_XID = 'select pg_current_xact_id_if_assigned()::text as xid'
 
 /** The in-memory store with the option `tx` of the PostgreSQL engine. */
 export class SqlStore extends ReferenceStore implements SqlStaging {
@@ -49,17 +50,13 @@ export class SqlStore extends ReferenceStore implements SqlStaging {
     return isHeld
   }
 
-  async hasWritten({ tx }: { readonly tx: SqlTransaction }): Promise<boolean> {
-    return (await select(tx, ASSIGNED_XID)).xid !== null
-  }
-
   protected override async read<Value>(
     options: SqlCallOptions | undefined,
     effect: Effect<Value>,
   ): Promise<Value> {
     if (options?.tx === undefined) return super.read(options, effect)
     // The statement fails if the transaction is aborted.
-    const hasWritten = await this.hasWritten({ tx: options.tx })
+    const hasWritten = (await select(options.tx, ASSIGNED_XID)).xid !== null
     return super.read(options, (model) => effect(hasWritten ? this.#session.writes.view : model))
   }
 

@@ -34,7 +34,7 @@ const TRANSACTION_MS = 2_000
 const DEBOUNCE_MS = 60
 const ADDS_PER_DEBOUNCE_KEY = 4
 const PROBE_WAIT_MS = 1_000
-const JOBS_OPTIONS = { perKey: { concurrency: 2 } } as const
+const JOBS_OPTIONS = { key: () => undefined, perKey: { concurrency: 2 } } as const
 const DEBOUNCED_OPTIONS = { keepMs: 0 } as const
 /**
  * Worker options with so many attempts that no job is dead-lettered, so every debounced add ends in a completed run.

@@ -92,3 +92,15 @@ test('an Idempotency-Key is UTF-8', async () => {
   expect((await add(Buffer.from('주문-é').toString('latin1'))).body.id).toBe('주문-é')
   expect((await add('é')).status).toBe(400)
 })
+
+test('a commit that cannot check a unique index is refused, unless it allows duplicates', async () => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  const indexes = { email: { by: (email: string) => email, unique: true } } as const
+  await dure.keyspace<string>('users', { indexes }).put('ann', 'a@b.c')
+  const puts = [{ keyspace: 'users', key: 'bob', value: 'b@b.c' }]
+  expect(JSON.stringify(await call('POST /v1/commit', { puts }))).toContain('has the unique index email')
+  expect((await dure.keyspace('users').get('bob')).exists).toBe(false)
+  await call('POST /v1/commit', { puts, allow_duplicates: true })
+  expect((await dure.keyspace('users').get('bob')).exists).toBe(true)
+})

@@ -9,6 +9,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { internal } from '../../../foundation/internal.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
+import { ALLOW_DUPLICATES, checkUniqueIndexes } from '../keys/unique-indexes.ts'
 import { identifier, queueParams, resourceName, topicParams } from '../schemas.ts'
 import { contextOf } from './conversions.ts'
 import { transactOnce } from './idempotency.ts'
@@ -52,6 +53,7 @@ const commitRequest = z.strictObject({
     'Locks that must still be held with these tokens, or the commit fails with `lease-lost`.',
   ),
   puts: listOf(put, 'Keys to write.'),
+  allow_duplicates: z.boolean().optional().meta({ description: ALLOW_DUPLICATES }),
   deletes: listOf(entry, 'Keys to delete.'),
   jobs: listOf(newJobWithKey.extend(queueParams.shape), 'Jobs to add.'),
   events: listOf(newEvent.extend({ ...topicParams.shape, ...deduplicated }), 'Events to publish, in order.'),
@@ -153,6 +155,9 @@ export const commitRoutes: readonly Route[] = [
     problems: [404, 409, 412],
     async handle({ dure, overview, user, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
+      const written = new Set(body.allow_duplicates ? [] : body.puts.map(({ keyspace }) => keyspace))
+      const stores = { store: dure.store, overview: overview.store }
+      await Promise.all([...written].map((keyspace) => checkUniqueIndexes(stores, keyspace, call.timeoutMs)))
       const topics = new Set(body.events.map(({ topic }) => topic))
       await Promise.all([...topics].map((topic) => checkPublishable(overview, topic, call)))
       return transactOnce<z.output<typeof commitResult>>(

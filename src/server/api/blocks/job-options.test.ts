@@ -88,7 +88,7 @@ test.for([
 test.for([{}, { concurrency: 1 }])('a long idempotency key finds its job (perKey %o)', async (perKey) => {
   await using world = await setUp()
   const { dure, call, send } = world
-  const media = dure.queue('media', { perKey })
+  const media = dure.queue('media', { key: () => undefined, perKey })
   const { id } = (await call(`POST ${JOBS}`, { key: LONG }, { headers: { 'idempotency-key': LONG } })).body
   expect(id).toMatch(/^sha256:/)
   const path = `${JOBS}/${encodeURIComponent(LONG)}`
@@ -109,7 +109,7 @@ test.for([{}, { concurrency: 1 }])(
   async (perKey) => {
     await using world = await setUp()
     const { dure, call, send } = world
-    const media = dure.queue('media', { perKey })
+    const media = dure.queue('media', { key: () => undefined, perKey })
     const taken = await media.add(1, { name: 'resize', key: 'a', uniqueKey: 'a.png' })
     const free = await media.add(2, { name: 'resize', key: 'a' })
     const other = await media.add(3, { name: 'scan', key: 'a' })
@@ -135,7 +135,7 @@ test.for([{}, { concurrency: 1 }])(
   async (perKey) => {
     await using world = await setUp()
     const { dure, send } = world
-    const media = dure.queue('media', { perKey })
+    const media = dure.queue('media', { key: () => undefined, perKey })
     const upload = dure.saga('upload', (steps) => steps.jobs('scan', media, [1]).catch(() => 'skipped'))
     await upload.work()
     await upload.start(null, { id: 'u-1' })

@@ -11,11 +11,12 @@ import { numberedKey } from '../../../ports/key-value/numbered-key.ts'
 import { respondNotFound } from '../../transport/error-responses.ts'
 import { type RouteDefinition, routeWith, type ValidRequest } from '../definition.ts'
 import type { RouteDependencies } from '../dependencies.ts'
-import { count, idempotencyKeyHeader, queryNumber } from '../schemas.ts'
+import { count, idempotencyKeyHeader, queryChoice, queryNumber } from '../schemas.ts'
 import { readQuery, removed, version, writeQuery } from './key-schemas.ts'
+import { ALLOW_DUPLICATES, checkUniqueIndexes } from './unique-indexes.ts'
 import { conditionHeaders, etag, matchesEtag, writeOnCondition } from './write-condition.ts'
 
-export type KeyDependencies = Pick<RouteDependencies, 'store' | 'leases'>
+export type KeyDependencies = Pick<RouteDependencies, 'store' | 'leases' | 'overview'>
 const route = routeWith<KeyDependencies>()
 
 const ofKey = {
@@ -53,6 +54,7 @@ const putQuery = writeQuery.extend({
     .string()
     .optional()
     .meta({ pattern: LEASE_ID_FORM.source, description: 'The key is deleted when this lease ends.' }),
+  allow_duplicates: queryChoice.optional().meta({ type: 'boolean', description: ALLOW_DUPLICATES }),
 })
 
 const idempotency = idempotencyKeyHeader(
@@ -119,11 +121,13 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
     headers: { ...conditionHeaders, ...idempotency },
     responses: { 200: { description: 'Written.', body: z.object({ version }), headers: withEtag } },
     problems: [409, 412],
-    async handle(request, { store, leases }) {
+    async handle(request, { store, overview, leases }) {
       const { c, params, query } = request
       const key = encodeKey(query.keyspace, params.key)
       const { value, ttlMs, lease } = writtenBy(request, leases)
       const [idempotencyKey, timeoutMs] = [c.req.header('idempotency-key'), query.timeout_ms]
+      if (query.allow_duplicates !== 'true')
+        await checkUniqueIndexes({ store, overview }, query.keyspace, timeoutMs)
       const { version } = await writeOnCondition(
         c,
         () => store.get(key, { timeoutMs }),
@@ -149,13 +153,15 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
     headers: idempotency,
     responses: { 200: { description: 'Appended.', body: appended, headers: withEtag } },
     problems: [409],
-    async handle(request, { store, leases }) {
+    async handle(request, { store, overview, leases }) {
       const { c, params, query } = request
       const key = encodeKey(query.keyspace, params.key)
       if (c.req.header('if-match') !== undefined || c.req.header('if-none-match') !== undefined) {
         throw new DureError('invalid', 'an append cannot be conditional: omit If-Match and If-None-Match')
       }
       const operation: Append = { kind: 'append', key, count: query.count, ...writtenBy(request, leases) }
+      if (query.allow_duplicates !== 'true')
+        await checkUniqueIndexes({ store, overview }, query.keyspace, query.timeout_ms)
       const result = await store.commit(
         { operations: [operation], idempotencyKey: c.req.header('idempotency-key') },
         { timeoutMs: query.timeout_ms },

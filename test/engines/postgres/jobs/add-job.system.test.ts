@@ -168,7 +168,10 @@ describe.runIf(requirePostgres())('the SQL function add_job', () => {
     '$call in an SQL transaction replaces a failing job that $state (key: $key)',
     async ({ call, key, state }) => {
       const name = `later-${laterAdds.findIndex((each) => each.call === call && each.key === key && each.state === state)}`
-      const [tx, jobs] = [await connect(), dure.queue<string, string>(name, { perKey: { concurrency: 1 } })]
+      const [tx, jobs] = [
+        await connect(),
+        dure.queue<string, string>(name, { key: () => undefined, perKey: { concurrency: 1 } }),
+      ]
       const options = {
         key,
         ...(call === 'debounced add' ? { debounce: { key: 'a', delayMs: 0 } } : { uniqueKey: 'a' }),

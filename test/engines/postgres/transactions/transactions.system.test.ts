@@ -64,7 +64,7 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       expect((await Promise.all([bill(), bill()])).sort()).toEqual(['billed', 'not-unique'])
       expect(await bill()).toBe('not-unique')
       expect(await selectValue(client, `select count(*)::int from ${ledger}`)).toBe(1)
-      expect(await transact(await connect('begin'))).toBe('billed')
+      await expect(transact(await connect('begin'))).rejects.toMatchObject({ code: 'not-unique' })
     },
   )
 

@@ -1,0 +1,101 @@
+import { expect, test } from 'vitest'
+import * as z from 'zod'
+import type { Dure } from '../../app/dure.ts'
+import { testDure } from '../../entries/testing.ts'
+import type { Keyspace } from './keyspace.ts'
+import { jsonCodec } from './value-codec.ts'
+
+const Account = z.object({
+  balance: z.number(),
+  note: z.string().optional(),
+  owner: z.object({ name: z.string() }),
+})
+type Account = z.output<typeof Account>
+
+const stored = { balance: 1, note: 'old', owner: { name: 'Ann', isVerified: true }, isFrozen: true }
+const next = { balance: 2, owner: { name: 'Anne' } }
+const kept = { balance: 2, owner: { name: 'Anne', isVerified: true }, isFrozen: true }
+
+const writes: Record<string, [object, (old: Keyspace<Account>, dure: Dure) => Promise<unknown>]> = {
+  'tx.put after tx.get': [
+    kept,
+    (old, dure) => dure.transact((tx) => tx.get(old, 'a').then(() => tx.put(old, 'a', next))),
+  ],
+  'tx.put after tx.list': [
+    kept,
+    (old, dure) => dure.transact((tx) => tx.list(old).then(() => tx.put(old, 'a', next))),
+  ],
+  'a put with ifVersion, and its retry': [
+    kept,
+    async (old) => {
+      const options = { ifVersion: (await old.get('a')).version, idempotencyKey: 'once' }
+      await old.put('a', next, options)
+      await old.put('a', next, options)
+    },
+  ],
+  'a commit with a comparison': [
+    kept,
+    async (old) =>
+      old.commit({
+        comparisons: [{ key: 'a', version: (await old.get('a')).version }],
+        operations: [{ kind: 'put', key: 'a', value: next }],
+      }),
+  ],
+  'a plain put': [next, (old) => old.put('a', next)],
+  'tx.put after tx.delete': [
+    next,
+    (old, dure) =>
+      dure.transact(async (tx) => {
+        await tx.get(old, 'a')
+        tx.delete(old, 'a')
+        tx.put(old, 'a', next)
+      }),
+  ],
+}
+
+test.for(Object.keys(writes))('the fields that an older schema lacks, after %s', async (name) => {
+  const [expected, write] = writes[name]!
+  for (const options of [{ schema: Account }, { codec: jsonCodec(Account) }]) {
+    await using dure = await testDure()
+    await dure.keyspace('accounts').put('a', stored)
+    await write(dure.keyspace<Account>('accounts', options), dure)
+    expect((await dure.keyspace('accounts').get('a')).value).toEqual(expected)
+  }
+})
+
+async function rewrite<Value>(schema: z.ZodType<Value>, before: unknown, after: Value): Promise<unknown> {
+  await using dure = await testDure()
+  const { version } = await dure.keyspace('rows').put('a', before)
+  await dure.keyspace<Value>('rows', { schema }).put('a', after, { ifVersion: version })
+  return (await dure.keyspace('rows').get('a')).value
+}
+
+test('unchanged items of an array keep their fields, and a change that would lose some is refused', async () => {
+  const Lines = z.array(z.object({ sku: z.string() }))
+  const [a, b, c] = [{ sku: 'a' }, { sku: 'b' }, { sku: 'c' }]
+  const gift = { ...a, isGift: true }
+  expect(await rewrite(Lines, [gift, b], [c, a])).toEqual([c, gift])
+  expect(await rewrite(Lines, [gift, b], [b])).toEqual([b])
+  await expect(rewrite(Lines, [gift, b], [c, b])).rejects.toMatchObject({ code: 'invalid' })
+})
+
+test('a field that the schema has renamed does not override the new value', async () => {
+  const User = z
+    .object({ name: z.string().optional(), fullName: z.string().optional() })
+    .transform(({ name, fullName }) => ({ fullName: name ?? fullName }))
+  expect(await rewrite(User, { name: 'Ann' }, { fullName: 'Anne' })).toEqual({ fullName: 'Anne' })
+})
+
+test('a keyspace refuses a transform that cannot repeat, and still reads the inputs that are stored', async () => {
+  await using dure = await testDure()
+  const schema = z.number().transform((dollars) => dollars * 100)
+  await dure.keyspace('prices').put('tea', 4)
+  for (const options of [{ schema }, { codec: jsonCodec(schema) }]) {
+    const prices = dure.keyspace<number>('prices', options)
+    await expect(prices.put('tea', 4)).rejects.toThrow('changes its own output')
+    expect((await prices.get('tea')).value).toBe(400)
+  }
+  const rounded = dure.keyspace('rounded', { schema: z.number().transform(Math.round) })
+  await rounded.put('tea', 4.4)
+  expect((await rounded.get('tea')).value).toBe(4)
+})
