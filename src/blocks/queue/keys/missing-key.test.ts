@@ -2,14 +2,14 @@ import { expect, test } from 'vitest'
 import * as z from 'zod'
 import { testDure } from '../../../entries/testing.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
-import type { AddOptions } from '../job-options.ts'
+import type { JobOptions } from '../job-options.ts'
 
 const MINUTE = 60_000
 const perKey = { concurrency: 1 }
 const schema = z.object({ tenant: z.string().optional(), n: z.number() })
 const key = ({ tenant }: z.output<typeof schema>) => tenant
 
-const adds: Record<string, (n: number) => AddOptions> = {
+const adds: Record<string, (n: number) => JobOptions> = {
   plain: () => ({}),
   delayed: (n) => ({ delayMs: 100 + n }),
   idempotent: (n) => ({ idempotencyKey: `job-${n}` }),
