@@ -10,7 +10,7 @@ test('the role of a worker is enough to save and renew the idempotency key of a 
   const { dure } = await node.user(['worker:mail'])
   const run = (result: number) => dure.transact(() => result, { idempotencyKey: 'k' })
   const user: KeyUser = { keyRows: undefined }
-  await notingKeysIn({ user: user, owner: 'queue mails' }, () => run(1))
+  await notingKeysIn({ user, owner: 'queue mails' }, () => run(1))
   const saved = new SavedKeys({ store: dure.store, runtime: nodeTime }, 'queue mail', {
     id: () => 'a',
     sinceMs: 0,
