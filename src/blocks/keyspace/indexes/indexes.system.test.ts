@@ -4,6 +4,7 @@ import { Dure, DureError, type Keyspace, type KeyValueStore } from '../../../ent
 import { testDure } from '../../../entries/testing.ts'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { settingsKey } from '../../../ports/cluster/keyspace-settings.ts'
+import { uncheckedStore } from '../../../ports/key-value/checked-store.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 
@@ -28,7 +29,8 @@ async function setUp() {
 }
 
 /** A client of the same store, with some members replaced. */
-function clientWith({ store }: Dure, members: Partial<KeyValueStore>, runtime?: typeof nodeTime): Dure {
+function clientWith(dure: Dure, members: Partial<KeyValueStore>, runtime?: typeof nodeTime): Dure {
+  const store = uncheckedStore(dure.store)
   const get = (_: object, name: keyof KeyValueStore) => {
     const member = name in members ? members[name] : store[name]
     return typeof member === 'function' ? member.bind(store) : member
@@ -58,7 +60,7 @@ test('index names and value types are inferred from a schema', async () => {
   await users.query({ index: { name: 'place', prefix: ['Seoul'] }, select: ['age'] })
   await dure.transact((tx) => tx.put(users, 'a', { city: 'Seoul', age: 1 }))
   // @ts-expect-error: the first element is a string
-  await users.index('place').list({ prefix: [30] })
+  await expect(users.index('place').list({ prefix: [30] })).rejects.toMatchObject({ code: 'invalid' })
   // @ts-expect-error: there is no such index
   expect(() => users.index('mail')).toThrow('use one of email, place')
   // @ts-expect-error: null is not an index value
