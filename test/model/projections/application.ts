@@ -4,6 +4,7 @@ import { hasCode } from '../../../src/blocks/core/classify-error.ts'
 import type { EventStore } from '../../../src/blocks/event-store/event-store.ts'
 import type { Projection } from '../../../src/blocks/projection/projection.ts'
 import { DureError } from '../../../src/foundation/errors.ts'
+import { uncheckedStore } from '../../../src/ports/key-value/checked-store.ts'
 import { Guarantee, Violation, verify } from '../../support/guarantee.ts'
 import { HOUR_MS, ignore } from '../harness/draw.ts'
 import type { Application, Feature } from '../harness/feature.ts'
@@ -27,7 +28,8 @@ const COPIES = 130
 const REPLAY = new AbortController().signal
 
 /** Makes each page of a replay lose its snapshot after one row, as if etcd were compacted meanwhile. */
-function expireReplays({ store }: Dure): void {
+function expireReplays(dure: Dure): void {
+  const store = uncheckedStore(dure.store)
   const range = store.range.bind(store)
   store.range = async function* (keys, options) {
     const expires = options?.signal === REPLAY
