@@ -71,7 +71,15 @@ export async function runImport(
     say(context, `${context.styles.stderr('warn', 'warning')}   ${printable(message)}`)
   }
   const { allowDuplicates } = source
-  const indexes = await checkIndexes(store, keyspace, { signal, timeoutMs: PATIENCE_MS, allowDuplicates })
+  const indexes = await checkIndexes(store, keyspace, {
+    signal,
+    timeoutMs: PATIENCE_MS,
+    allowDuplicates,
+  }).catch((error: unknown) => {
+    // The import reports Ctrl-C itself, before it writes.
+    if (signal.aborted) return []
+    throw error
+  })
   let isTable = false
   let hasWarnedOfExport = false
   const isExported = (record: Readonly<Record<string, unknown>>): boolean => {
