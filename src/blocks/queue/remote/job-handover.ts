@@ -11,8 +11,10 @@ import { afterCrashes, exhaustionOf } from '../claim/crashed-jobs.ts'
 import { type Completion, JobCompleter } from '../claim/job-completer.ts'
 import { needsPreparation, prepareJob } from '../claim/prepare-job.ts'
 import type { QueueReader } from '../handle/job-state.ts'
-import { putRunning, unclaim } from '../job-moves.ts'
+import { moveToKey, putRunning, unclaim } from '../job-moves.ts'
 import { type Holder, withoutLabel, withoutRun } from '../job-rows.ts'
+import type { KeyOptions } from '../keys/key-limits.ts'
+import { assignsKeys, missingKeyOf } from '../keys/missing-key.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
@@ -21,6 +23,7 @@ import type { RemoteJob } from './remote-types.ts'
 /** The remote worker that is to receive jobs: how to decode them, and the lease options that it requested. */
 export interface Recipient<Data = unknown> {
   readonly reader: QueueReader<Data>
+  readonly keys: KeyOptions<never>
   readonly lease: RemoteLease
 }
 
@@ -54,10 +57,10 @@ export class JobHandover {
   }
 
   /**
-   * Prepares a claimed job for a remote worker. If it has expired, is postponed or has no attempts left, this stores
+   * Prepares a claimed job for a remote worker. If it has expired, is postponed, lacks its key or has no attempts left, this stores
    * that outcome and returns undefined.
    */
-  async prepare(found: ClaimedJob, { reader, lease }: Recipient): Promise<Offer | undefined> {
+  async prepare(found: ClaimedJob, { reader, keys, lease }: Recipient): Promise<Offer | undefined> {
     const prepared = needsPreparation(found)
       ? await this.#task.retryUntilStopped(found.lease.signal, () => prepareJob(reader, found))
       : found
@@ -79,6 +82,11 @@ export class JobHandover {
     try {
       const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
       const data = await reader.read(prepared.data)
+      if (key === undefined && assignsKeys(keys)) {
+        const assigned = await missingKeyOf(reader.queue, keys, { bytes: prepared.data, data })
+        if (assigned !== undefined)
+          return this.#store(found, { operations: moveToKey(reader.queue, prepared, assigned) })
+      }
       const job = { id, name, data, key, attempt, addedAtMs, progress, traceparent }
       const { handlerTimeoutMs } = prepared
       return { claimed: prepared, job: { ...job, ...(handlerTimeoutMs && { handlerTimeoutMs }) } }

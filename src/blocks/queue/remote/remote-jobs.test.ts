@@ -258,3 +258,17 @@ test('simultaneous heartbeats for the jobs of one claim conflict at most once ea
     for (const [at, { id }] of jobs.entries())
       expect((await queue.get(id).state())?.progress).toBe(progressOf(at))
   }))
+
+test.for([
+  { key: undefined, claimed: ['(no key)'] },
+  { key: (number: number) => `tenant ${number % 2}`, claimed: ['tenant 0', 'tenant 1'] },
+])('jobs that were added without a key obey the perKey of a remote worker: $claimed', ({ key, claimed }) =>
+  inVirtualTime(async ({ start }) => {
+    await start().dure.queue<number>('q').addMany([1, 2, 3, 4])
+    const { remote } = start().dure.queue<number>('q', { key, perKey: { concurrency: 1 } })
+    const jobs = []
+    for (let poll = 0; poll < 3; poll++) jobs.push(...(await remote.claim({ max: 4, waitMs: 1_000 })))
+    expect(jobs.map((job) => job.key).sort()).toEqual(claimed)
+    expect(jobs.map((job) => job.attempt)).toEqual(claimed.map(() => 1))
+  }),
+)
