@@ -48,9 +48,11 @@ import {
   type LostPartition,
   type RecoverOptions,
   recoverKeyspace,
+  recoverNames,
 } from '../cluster/client/partitions/recover-keyspace.ts'
 import { type KeyspaceSplit, splitAndWait } from '../cluster/client/partitions/split-keyspace.ts'
 import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
+import { checkOptions } from '../foundation/check-names.ts'
 import { internal } from '../foundation/internal.ts'
 import type { Logger } from '../foundation/logger.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
@@ -59,7 +61,7 @@ import type { Cursor } from '../ports/key-value/cursor.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../ports/key-value/lease.ts'
 import { OwnWrites, type ReadSession } from '../ports/key-value/read-session.ts'
-import { validateCallOptions } from '../ports/key-value/validation.ts'
+import { checkCallOptions, validateCallOptions } from '../ports/key-value/validation.ts'
 import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
 import type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
@@ -177,6 +179,7 @@ export class Dure implements AsyncDisposable {
     options: LeaderlessOptions | SplitOptions | PrimaryOptions = {},
     call?: CallOptions,
   ): Promise<void> {
+    checkCallOptions('dure.createKeyspace', call)
     await createKeyspace(this.#context, name, settingsFrom(options), call)
   }
 
@@ -191,7 +194,8 @@ export class Dure implements AsyncDisposable {
   }
 
   /** Splits a partition in two without downtime. Pass `{ at: '2026-04' }` for range partitioning, or `{ partition: 3 }` for a hash ring. */
-  splitKeyspace(name: string, cut: KeyspaceCut, call?: CallOptions): Promise<KeyspaceSplit> {
+  async splitKeyspace(name: string, cut: KeyspaceCut, call?: CallOptions): Promise<KeyspaceSplit> {
+    checkCallOptions('dure.splitKeyspace', call)
     return splitAndWait(this.#context, name, cut, call)
   }
 
@@ -207,7 +211,9 @@ export class Dure implements AsyncDisposable {
    * Errors: `invalid` if every partition has a majority, or if one has no survivor and `allowEmpty` is not set. After an error with the
    * outcome `unknown`, the recovery may continue in the background.
    */
-  recoverKeyspace(name: string, options?: RecoverOptions): Promise<readonly LostPartition[]> {
+  async recoverKeyspace(name: string, options?: RecoverOptions): Promise<readonly LostPartition[]> {
+    checkOptions('dure.recoverKeyspace', options, recoverNames)
+    validateCallOptions(options)
     return recoverKeyspace(this.#context, name, options)
   }
 
@@ -520,7 +526,7 @@ export class Dure implements AsyncDisposable {
    * Guarantees: see `Lease`.
    */
   lease(options: LeaseOptions): Promise<Lease> {
-    return this.#context.store.lease(options)
+    return this.store.lease(options)
   }
 
   /**
@@ -542,7 +548,7 @@ export class Dure implements AsyncDisposable {
    * It sends one read to the store (and a status request to etcd), and waits `timeoutMs` (default 2,000) for the response. An outage is part of the result, not an error.
    */
   async health(options?: CallOptions): Promise<Health> {
-    validateCallOptions(options)
+    checkCallOptions('dure.health', options)
     return checkHealth(this.#context, options)
   }
 
@@ -556,7 +562,7 @@ export class Dure implements AsyncDisposable {
    * It returns within `timeoutMs` (default 5,000). An outage is not an error: after at most 2 seconds, the result has `dure_store_up 0`.
    */
   async metrics(options?: CallOptions): Promise<string> {
-    validateCallOptions(options)
+    checkCallOptions('dure.metrics', options)
     return clientMetrics(this.#components, options)
   }
 
@@ -582,7 +588,7 @@ export class Dure implements AsyncDisposable {
    * call.
    */
   cursor(options?: CallOptions): Promise<Cursor> {
-    return this.#context.store.cursor(options)
+    return this.store.cursor(options)
   }
 
   /**

@@ -25,13 +25,13 @@ export interface NodeRuntimeOptions {
 }
 
 const optionNames: Names<NodeRuntimeOptions> = {
-  directory: true,
-  listen: true,
-  nodeId: true,
-  peers: true,
-  clusterId: true,
-  onProblem: true,
-  abort: true,
+  directory: 'string',
+  listen: 'string',
+  nodeId: 'number',
+  peers: 'object',
+  clusterId: 'string',
+  onProblem: 'function',
+  abort: 'function',
 }
 
 /** A `Runtime` on Node's real clock, timers, files and sockets. */

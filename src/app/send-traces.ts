@@ -13,7 +13,7 @@ export interface SendTracesOptions {
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
-const optionNames: Names<SendTracesOptions> = { service: true, url: true, headers: true }
+const optionNames: Names<SendTracesOptions> = { service: 'string', url: 'string', headers: 'object' }
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/
 const HEADER_VALUE = /^[\t -~\x80-\xff]*$/
 const DEFAULT_URL = 'http://127.0.0.1:4318/v1/traces'

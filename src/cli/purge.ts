@@ -1,6 +1,7 @@
 import { Dure } from '../app/dure.ts'
 import { checkResourceName } from '../foundation/resource-name.ts'
 import { counted } from '../foundation/text/counted.ts'
+import { withoutUndefined } from '../foundation/without-undefined.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
 import { formatDuration } from '../terminal/format.ts'
 import { printable } from '../terminal/style.ts'
@@ -33,7 +34,8 @@ export async function purge(
     const dure = new Dure(store)
     const call = { timeoutMs, signal: context.shell.interrupted }
     if (key === undefined) return inSteps(dure.queue(name).purge({ olderThanMs: olderThanMs!, ...call }))
-    if (kind === 'queue') return inSteps(dure.queue(name).purge({ key, olderThanMs, ...call }))
+    if (kind === 'queue')
+      return inSteps(dure.queue(name).purge(withoutUndefined({ key, olderThanMs, ...call })))
     return inSteps(dure.saga(name, () => undefined).purge({ key, ...call }))
   })
   const { jobs, kept } = purged

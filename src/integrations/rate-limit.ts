@@ -2,7 +2,7 @@ import { BackgroundTask } from '../blocks/core/background-task.ts'
 import { hasCode, isTransient } from '../blocks/core/classify-error.ts'
 import { Limiter } from '../blocks/limiter/limiter.ts'
 import { KEY_CHARACTERS_MAX } from '../blocks/limiter/limiter-rows.ts'
-import { checkOptions, type Names } from '../foundation/check-names.ts'
+import { checkNames, type Names } from '../foundation/check-names.ts'
 import { internal } from '../foundation/internal.ts'
 import { described } from '../foundation/text/described.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
@@ -57,7 +57,7 @@ export function rateLimitCheck<Request>(
       'pass what `dure.limiter` returns',
     )
   const { context, rate } = limiter[internal]
-  checkOptions('rateLimit', options, optionNames)
+  checkNames('the options of rateLimit', options, optionNames)
   const { key: keyOf, cost: costOf = () => 1, failOpen = false, timeoutMs } = options
   if (typeof keyOf !== 'function')
     refuseArgument(`key is ${described(keyOf)}`, 'pass a function from the request to its user or address')

@@ -105,7 +105,7 @@ export class Products {
       .map((word) => condition`(name.en contains ${word} or name.ko contains ${word})`)
     return this.#products.query({
       prefix: category === undefined ? '' : `${category}/`,
-      where: conditions.join(' and ') || undefined,
+      ...(conditions.length > 0 && { where: conditions.join(' and ') }),
       sort: sorts[sort],
       after,
       consistency: 'eventual',

@@ -39,16 +39,16 @@ export interface StoresOptions<Blocks> extends OpenWorkers, OpenTracing {
 const COUNT_MAX = 256
 
 const names: Names<StoresOptions<unknown>> = {
-  servers: true,
-  count: true,
-  setup: true,
-  schema: true,
-  searchPath: true,
-  poolSize: true,
-  logger: true,
-  livenessTimeoutMs: true,
-  around: true,
-  tracing: true,
+  servers: 'object',
+  count: 'number',
+  setup: 'function',
+  schema: 'string',
+  searchPath: 'object',
+  poolSize: 'number',
+  logger: 'object',
+  livenessTimeoutMs: 'number',
+  around: 'function',
+  tracing: 'boolean',
 }
 
 export function checkStoresOptions<Blocks>(options: StoresOptions<Blocks>): void {

@@ -19,7 +19,7 @@ import { gauge, type Metric } from '../../metrics/metric.ts'
 import { renderPrometheus } from '../../metrics/prometheus.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import { checkCallOptions } from '../../ports/key-value/validation.ts'
 import { slotOf } from '../../sql/shards/shard-map.ts'
 import { collectMetrics } from '../client-metrics.ts'
 import { checkCloseOptions, type DureCloseOptions } from '../close-options.ts'
@@ -152,7 +152,7 @@ export class Stores<Blocks> implements AsyncDisposable {
    * store; `timeout` if a transaction stays open; `unavailable`; `corrupt` if the copy differs; `aborted`.
    */
   async move(store: number, server: string, options: MoveOptions = {}): Promise<StoreMove | undefined> {
-    checkNames('the options of move', options, { keepSource: true, onProgress: true, signal: true })
+    checkNames('the options of move', options, { keepSource: true, onProgress: 'function', signal: 'object' })
     checkKeepSource(options)
     this.#requireOpen()
     if (!Number.isInteger(store) || this.all[store] === undefined)
@@ -169,10 +169,10 @@ export class Stores<Blocks> implements AsyncDisposable {
    */
   async rebalance(options: RebalanceOptions = {}): Promise<StoreMove[]> {
     checkNames('the options of rebalance', options, {
-      without: true,
+      without: 'object',
       keepSource: true,
-      onProgress: true,
-      signal: true,
+      onProgress: 'function',
+      signal: 'object',
     })
     checkKeepSource(options)
     this.#requireOpen()
@@ -206,6 +206,7 @@ export class Stores<Blocks> implements AsyncDisposable {
 
   /** Like `dure.health()`, for every store. */
   async health(options?: CallOptions): Promise<StoresHealth> {
+    checkCallOptions('stores.health', options)
     const stores = await Promise.all(
       this.#parts.members.map(async ({ store: { number, dure }, access: { home } }) => {
         const health = await dure.health(options)
@@ -217,7 +218,7 @@ export class Stores<Blocks> implements AsyncDisposable {
 
   /** Like `dure.metrics()`, for every store, with the label `store`. */
   async metrics(options?: CallOptions): Promise<string> {
-    validateCallOptions(options)
+    checkCallOptions('stores.metrics', options)
     // The other metrics report an outage, so without a timely survey these are left out.
     const surveyed = new Call(options?.timeoutMs ?? SURVEY_MS).waitForShared(
       this.#parts.directory.survey(() => true),

@@ -1,6 +1,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { compareBytes, concatBytes } from '../../foundation/bytes.ts'
-import { checkOptions, type Names } from '../../foundation/check-names.ts'
+import {
+  checkNames,
+  checkOptions,
+  type Misplaced,
+  type Names,
+  noFilters,
+  stringFilter,
+} from '../../foundation/check-names.ts'
 import { checkResourceName, NAME_CHARACTERS_MAX } from '../../foundation/resource-name.ts'
 import { BLOB_KEYSPACE_PREFIX, blobKeyspace } from '../../ports/key-value/blob-keys.ts'
 import type {
@@ -159,7 +166,7 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    * listed without it, and a warning is logged.
    */
   async *list(options: BlobListOptions = {}): AsyncIterable<BlobInfo<Metadata>> {
-    const rows = this.#rows('list', options, { prefix: true, after: true, limit: true, ...callNames })
+    const rows = this.#rows('list', options, { prefix: stringFilter, after: true, limit: true, ...callNames })
     for await (const { manifest } of this.#scan(rows, options)) yield await this.#listedInfoOf(rows, manifest)
   }
 
@@ -185,8 +192,8 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
    * The order is that of the store's commits, not of keys or clocks. A blob that is replaced meanwhile is kept.
    */
   async prune(options: BlobPruneOptions): Promise<string[]> {
-    const names = { prefix: true, keepLast: true, dryRun: true, ...callNames } as const
-    const rows = this.#rows('prune', options, names)
+    const names = { prefix: stringFilter, keepLast: true, dryRun: 'boolean', ...callNames } as const
+    const rows = this.#rows('prune', options, names, noFilters('it selects only by "prefix"'))
     const { prefix, keepLast, dryRun } = options
     checkInteger('keepLast', keepLast, 0)
     const blobs = await Array.fromAsync(this.#scan(rows, { prefix }))
@@ -203,11 +210,16 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   /** Deletes the chunks whose `graceMs` or `resumeMs` has passed. This also happens in the background, once a minute. */
   async collect(options: CallOptions = {}): Promise<void> {
-    await collect(this.#rows('collect', options, callNames))
+    await collect(this.#rows('collect', options, callNames, noFilters('remove it')))
   }
 
-  #rows<Options extends CallOptions>(method: string, options: Options, names: Names<Options>): BlobRows {
-    checkOptions(`blobs.${method}`, options, names)
+  #rows<Options extends CallOptions>(
+    method: string,
+    options: Options,
+    names: Names<Options>,
+    misplaced?: Misplaced,
+  ): BlobRows {
+    checkNames(`the options of blobs.${method}`, options, names, misplaced)
     const rows = new BlobRows(this.#context, this.name, options)
     validateCallOptions(rows.call)
     return rows

@@ -1,4 +1,4 @@
-import { checkOptions, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { SchemaOption } from '../keyspace/standard-schema.ts'
@@ -35,7 +35,7 @@ const names: Names<CacheOptions<unknown>> = {
 const synonyms: Misplaced = { max: { meant: 'sizeBytesMax' }, maxSize: { meant: 'sizeBytesMax' } }
 
 export function settingsOf(options: CacheOptions<unknown>): CacheSettings {
-  checkOptions('dure.cache', options, names, synonyms)
+  checkNames('the options of dure.cache', options, names, synonyms)
   const integer = (name: keyof CacheSettings, [min, max]: [number, number], fallback?: number): number => {
     const value = options?.[name] ?? fallback
     if (value !== undefined && Number.isInteger(value) && value >= min && value <= max) return value

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { type BlockContext, pause } from './block-context.ts'
 import { type IdleProbe, logOf, monitorOf } from './monitor.ts'
@@ -116,11 +116,7 @@ export function closable(context: BlockContext, where: string, shutdown: Shutdow
   let isReleased = false
   const isIdle = (): boolean => shutdown.owner !== undefined && !runningCounts.get(shutdown.owner)?.count
   const close = async (options?: CloseOptions, idleTimeoutMs?: number): Promise<void> => {
-    if ((options as { readonly whenIdle?: unknown } | undefined)?.whenIdle)
-      refuseArgument(
-        `${where}: a worker's close has no option whenIdle`,
-        'call dure.close({ whenIdle: true })',
-      )
+    checkOptions('close', options, { timeoutMs: true }, { whenIdle: 'call dure.close({ whenIdle: true })' })
     validateCloseOptions(options)
     if (probe !== undefined) idleProbes.delete(probe)
     stopping ??= shutdown.stop().finally(() => {

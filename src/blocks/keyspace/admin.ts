@@ -1,6 +1,6 @@
 import { afterChange, reasonOf, throwAfterChange } from '../../foundation/after-change.ts'
 import { equalBytes, utf8 } from '../../foundation/bytes.ts'
-import { checkOptions } from '../../foundation/check-names.ts'
+import { checkOptions, noFilters } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { settingsKey } from '../../ports/cluster/keyspace-settings.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
@@ -57,7 +57,7 @@ export async function clearKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<void> {
-  checkOptions('dure.clearKeyspace', call, callNames, { '*': DELETE_SOME })
+  checkOptions('dure.clearKeyspace', call, callNames, noFilters(DELETE_SOME))
   const { store } = context
   await checkRemovable(store, name, 'clear', call)
   if ((await finishPending(context, name, call)) !== undefined) return
@@ -76,7 +76,7 @@ export async function deleteKeyspace(
   name: string,
   call: CallOptions = {},
 ): Promise<boolean> {
-  checkOptions('dure.deleteKeyspace', call, callNames, { '*': DELETE_SOME })
+  checkOptions('dure.deleteKeyspace', call, callNames, noFilters(DELETE_SOME))
   const { store } = context
   await checkRemovable(store, name, 'delete', call)
   if ((await finishPending(context, name, call)) === 'delete') return true

@@ -57,7 +57,7 @@ export interface LeaderlessOptions {
 }
 
 const optionNames: Names<LeaderlessOptions> = {
-  copy: true,
+  copy: 'string',
   copies: true,
   write: true,
   read: true,

@@ -135,13 +135,12 @@ describe('input validation', () => {
     }
   })
 
-  test('an undefined prefix is treated as omitted', async () => {
+  test('an undefined prefix is refused, but an undefined bound is open', async () => {
     const accounts = new Keyspace<number>(newStore(), 'accounts')
-    const changes = accounts.watch({ prefix: undefined, range: undefined })[Symbol.asyncIterator]()
     await accounts.put('alice', 90)
-    await accounts.put('bob', 50)
-    expect((await changes.next()).value).toMatchObject({ key: 'alice' })
-    expect(await keysOf(accounts.list({ prefix: undefined, from: undefined }))).toEqual(['alice', 'bob'])
+    expect(() => accounts.watch({ prefix: undefined })).toThrow('prefix is undefined')
+    await expect(keysOf(accounts.list({ prefix: undefined }))).rejects.toThrow('prefix is undefined')
+    expect(await keysOf(accounts.list({ from: undefined, to: undefined }))).toEqual(['alice'])
   })
 
   test('a read uses the consistency of the keyspace by default', async () => {
@@ -304,9 +303,9 @@ test('an undefined option is treated as omitted, so a wrapper can pass on its ow
   await entries.put('a', 'one', { ...call, ...expiry, idempotencyKey: undefined })
   const operations = [{ kind: 'put', key: 'b', value: 'two', ...expiry }] as const
   await entries.commit({ operations, idempotencyKey: undefined }, call)
-  const watch = entries.watch({ from: undefined, prefix: undefined, signal: undefined })
+  const watch = entries.watch({ from: undefined, signal: undefined })
   await watch.ready
   await entries.delete('a', { ...call, idempotencyKey: undefined })
   expect(await keysOf(watch, 1)).toEqual(['a'])
-  expect(await keysOf(entries.list({ prefix: undefined, limit: undefined }))).toEqual(['b'])
+  expect(await keysOf(entries.list({ limit: undefined }))).toEqual(['b'])
 })

@@ -34,7 +34,11 @@ import {
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import type { RowSearch } from '../../ports/key-value/search/row-search.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
-import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
+import {
+  validateCommitOptions,
+  validateLevel,
+  validateTransactionShape,
+} from '../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
@@ -265,6 +269,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       )
     }
     checkOptions('keyspace.update', options, sessionNames)
+    validateCommitOptions(options)
     if (this.#store.update === undefined) {
       throw new DureError(
         'unsupported',

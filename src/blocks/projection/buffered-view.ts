@@ -1,5 +1,5 @@
 import { compareBytes, text } from '../../foundation/bytes.ts'
-import { checkNames } from '../../foundation/check-names.ts'
+import { checkNames, FILTER } from '../../foundation/check-names.ts'
 import { internal } from '../../foundation/internal.ts'
 import { checkValueSize } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -35,7 +35,7 @@ export class BufferedView<Row> {
   }
 
   readonly list = async (part: KeyspacePart = {}): Promise<readonly ListedEntry<Row>[]> => {
-    checkNames('the part of a keyspace', part, { prefix: true, from: true, to: true })
+    checkNames('the part of a keyspace', part, { prefix: FILTER, from: true, to: true })
     const { store, range: rangeOf, nameOf, read } = this.#rows[internal]
     const { from, to } = rangeOf(part)
     const found = await Array.fromAsync(store.range({ from, to }, { consistency: 'strong' }))

@@ -121,10 +121,14 @@ export class SqlProjection<Data> {
    * Errors: `not-acquired` after `waitMs`. Without `waitMs`, `invalid` if the projection cannot catch up, as after a
    * refused rebuild or a rollback.
    */
-  async upTo(
-    cursor: string,
-    { waitMs = Number.POSITIVE_INFINITY, signal }: AwaitOptions = {},
-  ): Promise<void> {
+  async upTo(cursor: string, options: AwaitOptions = {}): Promise<void> {
+    checkOptions(
+      'projection.upTo',
+      options,
+      { waitMs: 'number', signal: 'object' },
+      { timeoutMs: { meant: 'waitMs' } },
+    )
+    const { waitMs = Number.POSITIVE_INFINITY, signal } = options
     const awaited = new AwaitedPosition(
       sourceOf(this.#options)[internal],
       cursor,

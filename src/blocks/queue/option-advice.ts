@@ -1,3 +1,5 @@
+import { type Misplaced, noFilters } from '../../foundation/check-names.ts'
+
 /** Option names of BullMQ, pg-boss and graphile-worker, with advice that names the equivalent in Dure. */
 type Advice = Readonly<Record<string, string>>
 
@@ -71,5 +73,5 @@ export const foreignQueueOptions: Advice = {
 }
 
 /** The advice for each filter that a caller may pass to a call that has none. */
-export const wholeQueue = (call: string, advice: string): Advice =>
-  advising(`${call} applies to the whole queue; ${advice}`, 'key', 'name', 'state', '*')
+export const wholeQueue = (call: string, advice: string): Misplaced =>
+  noFilters(`${call} applies to the whole queue; ${advice}`)

@@ -1,5 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import { checkNames, checkOptions, FILTER, type Names } from '../../foundation/check-names.ts'
+import { checkNames, FILTER, type Names, noFilters } from '../../foundation/check-names.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -56,16 +56,19 @@ export function checkPurge<Options extends PurgeOptions>(
   options: Options,
   names: Names<Options>,
 ): CallOptions {
-  checkOptions(call, options, names, { '*': 'it selects only by "key"' })
+  checkNames(`the options of ${call}`, options, names, noFilters('it selects only by "key"'))
   if (keyOf({}, undefined, options?.key) === undefined)
     refuseArgument(`${call} has no key`, `${purgeNames.key}`)
   return { signal: options.signal, timeoutMs: options.timeoutMs }
 }
 
 export async function purgeQueue(ref: QueueRef, options: PurgeJobsOptions): Promise<PurgedJobs> {
-  checkNames<object>('the options of queue.purge', options, jobNames, {
-    '*': 'it selects ended jobs by "key" and "olderThanMs"',
-  })
+  checkNames<object>(
+    'the options of queue.purge',
+    options,
+    jobNames,
+    noFilters('it selects ended jobs by "key" and "olderThanMs"'),
+  )
   const { olderThanMs, signal, timeoutMs } = options
   const key = keyOf({}, undefined, options.key)
   if (key === undefined && olderThanMs === undefined)

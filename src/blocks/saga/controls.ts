@@ -1,4 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { noFilters } from '../../foundation/check-names.ts'
 import { countRows } from '../../ports/key-value/count-rows.ts'
 import { offerRevocationsOf } from '../../ports/key-value/job-offers.ts'
 import type {
@@ -30,6 +31,8 @@ async function versionQueues({ store }: BlockContext, saga: string, options: Rea
     versions.push(Number(version))
   return versions.sort((left, right) => right - left).map((version) => queueOf(saga, version))
 }
+
+const ALL_KEYS = noFilters('it applies to all runs; saga.key(key) has the same method for one key')
 
 export const keyScopeOfSaga = (context: BlockContext, saga: string): KeyScope => ({
   context,
@@ -89,7 +92,7 @@ export async function setSagaPaused(
 ): Promise<void> {
   const { store } = context
   const name = isPaused ? 'saga.pause' : 'saga.resume'
-  const options = checkCall(name, given)
+  const options = checkCall(name, given, ALL_KEYS)
   const key = haltKey(anyQueueOf(saga))
   const write: Operation = isPaused ? { kind: 'put', key, value: utf8('{}') } : { kind: 'delete', key }
   const subject = `the pause of the saga ${saga}`

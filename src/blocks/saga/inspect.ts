@@ -1,5 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
-import { checkOptions, type Names } from '../../foundation/check-names.ts'
+import { checkOptions, FILTER, type Names } from '../../foundation/check-names.ts'
 import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { isInternalSaga } from '../../foundation/internal-sagas.ts'
 import { described } from '../../foundation/text/described.ts'
@@ -164,8 +164,8 @@ export interface ListSagasOptions extends CallOptions {
 }
 
 const listOptionNames: Names<ListSagasOptions> = {
-  state: true,
-  key: true,
+  state: FILTER,
+  key: FILTER,
   newestFirst: true,
   after: true,
   limit: true,
@@ -266,9 +266,14 @@ export async function readSagaPage(
   return { sagas, next: undefined }
 }
 
+export function checkListNames(options: ListSagasOptions | undefined): void {
+  checkOptions('saga.list', options, listOptionNames, {
+    status: { meant: 'state' },
+    cursor: { meant: 'after' },
+  })
+}
+
 function checkListOptions(options: ListSagasOptions): void {
-  const misplaced = { status: { meant: 'state' }, cursor: { meant: 'after' } }
-  checkOptions('saga.list', options, listOptionNames, misplaced)
   const { state, key, after, limit, newestFirst = false } = options
   if (typeof newestFirst !== 'boolean')
     refuseArgument(`newestFirst is ${described(newestFirst)}`, 'use true or false')

@@ -271,7 +271,6 @@ test.each<[RegExp, unknown, unknown]>([
   [/pass an array/, new Set([1]), {}],
   [/100001 inputs/, upTo(100_001), {}],
   [/priority is 99/, [1], { priority: 99 }],
-  [/allSettled is/, [1], { allSettled: 'yes' }],
 ])('an invalid call throws %s and adds no job', (message, inputs, options) =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()

@@ -1,4 +1,4 @@
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkNames, FILTER, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -22,10 +22,10 @@ export interface RetrySagasOptions extends RetrySagaOptions, RestartSagaOptions 
 
 const optionNames: Names<RetrySagasOptions> = {
   state: 'use stuck or undone',
-  key: true,
-  from: true,
-  keepMessages: true,
-  acceptChanges: true,
+  key: FILTER,
+  from: 'string',
+  keepMessages: 'boolean',
+  acceptChanges: 'boolean',
   repeat: true,
   limit: true,
   ...callNames,

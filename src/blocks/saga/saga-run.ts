@@ -284,7 +284,7 @@ export class SagaRun<Result = unknown> {
     checkOptions(
       'run.retry',
       options,
-      { from: true, keepMessages: true, acceptChanges: true, ...callNames },
+      { from: 'string', keepMessages: true, acceptChanges: 'boolean', ...callNames },
       withoutTx,
     )
     const { from, keepMessages, acceptChanges } = options
@@ -331,7 +331,8 @@ export class SagaRun<Result = unknown> {
    * Returns the state of the saga and of its steps, or undefined if it does not exist or was removed after its
    * retention.
    */
-  state(options?: SagaStateOptions): Promise<SagaState | undefined> {
+  async state(options?: SagaStateOptions): Promise<SagaState | undefined> {
+    checkOptions('run.state', options, { results: 'boolean', ...callNames })
     return readSaga(this.#context, this.#saga, this.id, { ...options, identity: this.#identity })
   }
 

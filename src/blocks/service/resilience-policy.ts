@@ -69,14 +69,14 @@ export type PolicyOutcome<Result> =
     }
 
 const guardNames: Names<GuardWithFallback<readonly unknown[], unknown>> = {
-  name: true,
+  name: 'string',
   reportTo: true,
   timeoutMs: true,
   attempts: true,
-  isFailure: true,
-  onBreaker: true,
+  isFailure: 'function',
+  onBreaker: 'function',
   onTrouble: true,
-  fallback: true,
+  fallback: 'function',
   failureRate: true,
   callsMin: true,
   restMs: true,

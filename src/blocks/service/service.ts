@@ -1,8 +1,9 @@
-import { checkOptions, type Names } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { checkCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { inFlight, reportTrouble } from '../core/monitor.ts'
@@ -92,7 +93,7 @@ export class Service {
    * caller could read them.
    */
   async register(options: RegisterOptions): Promise<AsyncDisposable> {
-    checkOptions('service.register', options, registerNames)
+    checkNames('the options of service.register', options, registerNames)
     const { runtime } = this.#context
     const registration = new Registration(this.#context, this.#session, this.name, {
       id: runtime.random.id().toString(36),
@@ -159,6 +160,7 @@ export class Service {
 
   /** Reads the currently registered instances from the store. */
   async instances(options?: CallOptions): Promise<readonly Instance[]> {
+    checkCallOptions('service.instances', options)
     const found: Instance[] = []
     for await (const { key, value } of this.#context.store.range(instancesRange(this.name), options)) {
       try {

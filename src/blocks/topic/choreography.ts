@@ -1,10 +1,12 @@
 import { text } from '../../foundation/bytes.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { readRetained } from '../../ports/event-log/read-retained.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { readNames } from '../../ports/key-value/names.ts'
 import { SAGA_STUCK_AFTER_FAILURES } from '../core/failure-policy.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
@@ -70,12 +72,14 @@ export class Choreography {
 
   /** Returns the state of the entity with this event key, or undefined if no event has the key. */
   async get(id: string, options?: ReadOptions): Promise<ChoreographyState | undefined> {
+    checkOptions('choreography.get', options, readNames)
     const [found] = await choreographiesOf(this.#context, this.#topics, { ...options, only: id })
     return found
   }
 
   /** Lists all entities, starting with the one that has the most recent event. */
-  list(options?: ReadOptions): Promise<readonly ChoreographyState[]> {
+  async list(options?: ReadOptions): Promise<readonly ChoreographyState[]> {
+    checkOptions('choreography.list', options, readNames)
     return choreographiesOf(this.#context, this.#topics, options)
   }
 }

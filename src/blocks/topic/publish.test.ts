@@ -78,16 +78,20 @@ test('publish joins dure.transact, and returns nothing', () =>
     expect(await Array.fromAsync(orders.read({ follow: false }))).toMatchObject([{ data: 'committed' }])
   }))
 
-test('option names of other libraries get a warning that names ours', () =>
+test('option names of other libraries are refused with an error that names ours', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const orders = start({ logger }).dure.topic('orders', { retention: 1 } as object)
-    await orders.publish(1, { partition: 1, attributes: {}, jobId: 'a', delay: 1 } as object)
-    await orders.subscribe('mails', () => {}, { groupId: 'a', fromBeginning: true, retries: 1 } as object)
-    const ours = ['keepMs', 'key', 'data', 'idempotencyKey', 'delayMs', 'group', 'from', 'attempts']
-    expect(logger.entries).toMatchObject(
-      ours.map((name) => ({ message: expect.stringContaining(`"${name}"`) })),
-    )
+    const { dure } = start()
+    expect(() => dure.topic('orders', { retention: 1 } as object)).toThrow('"keepMs"')
+    const orders = dure.topic('orders')
+    const ofPublish = { partition: 'key', attributes: 'data', jobId: 'idempotencyKey', delay: 'delayMs' }
+    for (const [theirs, ours] of Object.entries(ofPublish))
+      await expect(orders.publish(1, { [theirs]: 1 })).rejects.toThrow(`"${ours}"`)
+    for (const [theirs, ours] of Object.entries({
+      groupId: 'group',
+      fromBeginning: 'from',
+      retries: 'attempts',
+    }))
+      await expect(orders.subscribe('mails', () => {}, { [theirs]: 1 })).rejects.toThrow(`"${ours}"`)
   }))
 
 test('an idempotency key deduplicates inside dure.transact, and events keep their order', () =>

@@ -24,7 +24,7 @@ export interface TopicOptions<Data, SchemaInput = never> {
 
 export const topicNames: Names<TopicOptions<unknown>> = {
   schema: true,
-  key: true,
+  key: 'function',
   keepMs: true,
   decode: true,
 }

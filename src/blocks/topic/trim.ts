@@ -1,5 +1,5 @@
 import { text } from '../../foundation/bytes.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkNames, FILTER, type Names, noFilters, numberFilter } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/text/described.ts'
 import type { EventLog, EventPlace, LogExtent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, countBetween, earlier, later, positionFromText } from '../../ports/event-log/position.ts'
@@ -20,7 +20,10 @@ export interface TrimOptions {
   readonly upTo?: string | undefined
 }
 
-const names: Names<TrimOptions> = { olderThanMs: true, upTo: true }
+const names: Names<TrimOptions> = { olderThanMs: numberFilter, upTo: FILTER }
+
+export const checkTrimNames = (options: TrimOptions): void =>
+  checkNames('the options of trim', options, names, noFilters('it selects only by "olderThanMs" and "upTo"'))
 
 export type TrimContext = Pick<TopicContext, 'store' | 'log' | 'runtime'>
 
@@ -62,7 +65,6 @@ export async function trimTopic(
   handledBefore = (end: LogPosition, start: LogPosition): Promise<LogPosition> =>
     handledByAll(store, topic, end, start),
 ): Promise<number> {
-  checkNames('the options', options, names)
   const { olderThanMs, upTo } = options
   if (olderThanMs === undefined && upTo === undefined)
     refuseArgument('trim was called without a limit', 'set olderThanMs, or upTo with a cursor')

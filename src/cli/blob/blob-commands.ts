@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { Dure } from '../../app/dure.ts'
 import { listBlobStores } from '../../blocks/blob/inspect.ts'
+import { internal } from '../../foundation/internal.ts'
 import { counted } from '../../foundation/text/counted.ts'
 import { formatBytes, formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
@@ -68,7 +69,9 @@ async function list(
   name?: string,
 ): Promise<void> {
   if (name === undefined) {
-    const names = (await listBlobStores(dure.store, call)).filter((each) => each.startsWith(prefix))
+    const names = (await listBlobStores(dure[internal].context.store, call)).filter((each) =>
+      each.startsWith(prefix),
+    )
     for (const name of names) await (json ? writeJson(context, { name }) : writeData(context, `${name}\n`))
     if (names.length === 0 && !json) say(context, 'found no blob stores: dure blob put creates one')
     return

@@ -3,6 +3,7 @@ import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-let
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { discardDeadLetter, olderThan, replaySelected } from '../../blocks/queue/admin.ts'
 import { internal } from '../../foundation/internal.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { formatDuration } from '../../terminal/format.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
@@ -48,7 +49,7 @@ export async function resolveDeadLetters(
       const blocks = dure[internal].context
       if (action === 'discard')
         return one === undefined
-          ? queue.discardDeadLetters({ ...discarding, olderThanMs: options.olderThan })
+          ? queue.discardDeadLetters(withoutUndefined({ ...discarding, olderThanMs: options.olderThan }))
           : Number(await discardDeadLetter(blocks, name, one, discarding))
       const selection = { ids: one === undefined ? undefined : [one], name: options.name }
       const { replayed, refused } = await replaySelected(blocks, name, selection, call)

@@ -7,6 +7,7 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { stringifyAnyDepth } from '../../foundation/json/json-depth.ts'
 import { formatCount } from '../../foundation/text/counted.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { conditionLimits, parseCondition } from '../../ports/key-value/search/condition.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -86,7 +87,7 @@ async function query(
       name,
       store.guarantees.read === 'strong' ? {} : { consistency: 'eventual' },
     )
-    return keyspace.query({ ...own, where: own.where && allOf(own.where), ...reading })
+    return keyspace.query(withoutUndefined({ ...own, where: own.where && allOf(own.where), ...reading }))
   })
   if (options.json) return writeJson(context, { entries, next: next ?? null, missing, unreadable })
   const rows = entries.map(({ key, value, version }) => ({

@@ -1,5 +1,6 @@
 import { Dure } from '../../app/dure.ts'
 import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { printable } from '../../terminal/style.ts'
 import type { Cell, Column } from '../../terminal/table.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -49,7 +50,7 @@ export async function listJobs(context: CommandContext, queue: string, options: 
   const hasMore = await withStore(context, options, 'job list', async (store) => {
     for await (const job of new Dure(store)
       .queue(queue)
-      .list({ state, name, key, newestFirst, after, timeoutMs })) {
+      .list(withoutUndefined({ state, name, key, newestFirst, after, timeoutMs }))) {
       if (count++ === limit) return true
       if (json) await writeJson(context, jobToJson(job))
       else rows.push(rowOf(job))

@@ -4,6 +4,7 @@ import { SagaRun } from '../../blocks/saga/saga-run.ts'
 import { stepsInDoubt } from '../../blocks/saga/steps-in-doubt.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { counted } from '../../foundation/text/counted.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
@@ -71,7 +72,7 @@ export async function retryAll(
     return withRepairWarnings(context, { ...choice, json }, (logger) =>
       new Dure(store, nodeTime, { logger })
         .saga(name, () => undefined)
-        .retryMany({ state, from, keepMessages, acceptChanges, ...choice, ...selection }),
+        .retryMany(withoutUndefined({ state, from, keepMessages, acceptChanges, ...choice, ...selection })),
     )
   }).catch(rethrowWithFlags)
   if (retried === undefined) return

@@ -1,5 +1,6 @@
 import { eventStoreOf } from '../../blocks/topic/admin.ts'
 import { counted } from '../../foundation/text/counted.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
@@ -35,7 +36,7 @@ export async function trimTopic(
       await confirmRemoval(context, { name, effect, yes })
       const source = eventStore ? dure.eventStore(name, { initial: null, evolve: () => null }) : topic
       return {
-        removed: await inSteps(source.trim({ olderThanMs: olderThan, upTo })),
+        removed: await inSteps(source.trim(withoutUndefined({ olderThanMs: olderThan, upTo }))),
         groups: await topic.groups(),
         eventStore,
       }

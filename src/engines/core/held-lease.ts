@@ -2,6 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type KeptAlive, keepAliveAge } from '../../ports/key-value/keep-alive-age.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
+import { checkCallOptions } from '../../ports/key-value/validation.ts'
 
 /** A lease in an external system, renewed until it is released or lost. */
 export class HeldLease implements Lease, KeptAlive {
@@ -61,6 +62,7 @@ export class HeldLease implements Lease, KeptAlive {
   }
 
   release(options?: CallOptions): Promise<void> {
+    checkCallOptions('lease.release', options)
     // Abort the signal before revoking, so that the holder stops relying on the lease before its keys are removed.
     this.lose('it was released')
     this.#release ??= this.#revoke(options).catch((error: unknown) => {

@@ -41,8 +41,8 @@ const names: Names<EtcdOptions> = {
   endpoints: true,
   username: true,
   password: true,
-  tls: true,
-  keyPrefix: true,
+  tls: ['boolean', 'object'],
+  keyPrefix: 'string',
 }
 
 const TLS_ADVICE = 'use "tls": { ca, cert, key }, or endpoints with https://'

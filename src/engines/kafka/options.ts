@@ -34,7 +34,7 @@ const names: Names<KafkaOptions> = {
   partitions: true,
   replicas: true,
   largeIntegers: true,
-  tls: true,
+  tls: ['boolean', 'object'],
   sasl: true,
 }
 

@@ -198,7 +198,7 @@ test('changes go to the logger by default, and when onAudit fails', async () => 
 test.each([
   [undefined, 'needs an authorize function'],
   [{ authorize: true }, 'needs an authorize function'],
-  [{ authorize: allow, readonly: true }, 'has no option readonly'],
+  [{ authorize: allow, readonly: true }, 'did you mean "readOnly"?'],
   [{ authorize: allow, readOnly: 'false' }, 'true or false'],
   [{ authorize: allow, origins: ['admin.example'] }, 'needs origins'],
 ])('mounting with %j is refused', (options, message) => {

@@ -42,7 +42,7 @@ const parameters: Readonly<Record<string, Parameter>> = {
   watch: [1, watchNames, notInWatches],
   cursor: [0, callNames],
   lease: [0, leaseNames],
-  close: [0, { timeoutMs: true }],
+  close: [0, { timeoutMs: 'number' }],
 }
 
 /**

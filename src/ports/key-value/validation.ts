@@ -1,4 +1,4 @@
-import { checkNames } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { COPIES_MAX } from '../cluster/primary-settings.ts'
@@ -33,7 +33,7 @@ import {
   limits,
   refuseArgument,
 } from './limits.ts'
-import { claimNames, claimSourceNames, notInClaims, selectionNames } from './names.ts'
+import { callNames, claimNames, claimSourceNames, notInClaims, selectionNames } from './names.ts'
 import { writesOf } from './read-session.ts'
 
 /**
@@ -65,6 +65,12 @@ export function validateValue(value: Uint8Array): void {
 
 export function validateCallOptions(options: CallOptions | undefined): void {
   if (options !== undefined) checkCall(options)
+}
+
+/** Checks the names and values of the options of a public call that has none of its own. */
+export function checkCallOptions(call: string, options: CallOptions | undefined): void {
+  checkOptions(call, options, callNames)
+  validateCallOptions(options)
 }
 
 export function validateReadOptions(options: ReadOptions | undefined): void {

@@ -1,4 +1,5 @@
 import { Dure } from '../../app/dure.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { ClusterUnderTest } from '../chaos/nemesis/cluster-under-test.ts'
 import { ProcessesUnderTest } from './engines/processes-under-test.ts'
@@ -39,13 +40,17 @@ export class RealTestCluster implements TestCluster {
     return this.#cluster.addresses
   }
 
-  async open({ node }: { readonly node?: number } = {}): Promise<Dure> {
+  async open(options: { readonly node?: number } = {}): Promise<Dure> {
+    checkOptions('cluster.open', options, { node: 'number' })
+    const { node } = options
     const dure = new Dure(await this.#cluster.connect(node))
     this.#clients.add(dure)
     return dure
   }
 
-  leader({ among, timeoutMs }: Parameters<TestCluster['leader']>[0] = {}): Promise<number> {
+  async leader(options: Parameters<TestCluster['leader']>[0] = {}): Promise<number> {
+    checkOptions('cluster.leader', options, { among: 'object', timeoutMs: 'number' })
+    const { among, timeoutMs } = options
     return this.#cluster.leader(among, timeoutMs)
   }
 

@@ -6,12 +6,12 @@ import { isZoneName, ZONE_NAME_ADVICE } from '../../protocols/placement/zones.ts
 import type { TestCluster, TestClusterOptions } from './test-cluster.ts'
 
 const optionNames: Names<TestClusterOptions> = {
-  nodes: true,
-  simulated: true,
-  seed: true,
-  zones: true,
-  deadAfterMs: true,
-  onTestFailed: true,
+  nodes: 'number',
+  simulated: 'boolean',
+  seed: 'number',
+  zones: 'object',
+  deadAfterMs: 'number',
+  onTestFailed: 'function',
 }
 
 const NODES = 3

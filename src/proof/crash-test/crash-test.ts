@@ -255,12 +255,6 @@ function throwIfFailed(
 
 function scenarioOf<World, Result>(test: AnyCrashTest<World, Result>): Scenario<World, Result> {
   checkNames('the options of crashTest', test as CrashTest<unknown, unknown>, optionNames)
-  const unknown = Object.keys(test).find((name) => !Object.hasOwn(optionNames, name))
-  if (unknown !== undefined)
-    refuseArgument(
-      `crashTest has no option "${unknown}"`,
-      `its options are ${Object.keys(optionNames).join(', ')}`,
-    )
   const { setup = () => undefined as World, run, check, faults = FAULTS, pairs = 0, only = 1 } = test
   const { settleMs = DEFAULTS.settleMs, timeoutMs = DEFAULTS.timeoutMs } = test
   for (const [name, value] of Object.entries({ setup, run, check }))

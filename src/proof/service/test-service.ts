@@ -2,21 +2,21 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import type { ServiceFaults, ServiceRun, ServiceTest } from './service-test.ts'
 
 const testNames: Names<ServiceTest> = {
-  name: true,
-  load: true,
-  finalReads: true,
-  prepare: true,
-  open: true,
-  check: true,
-  atLeast: true,
-  workers: true,
-  ratePerSecond: true,
-  timeLimitMs: true,
-  timeoutMs: true,
-  seed: true,
-  faults: true,
-  store: true,
-  signal: true,
+  name: 'string',
+  load: 'object',
+  finalReads: 'object',
+  prepare: 'function',
+  open: 'function',
+  check: 'function',
+  atLeast: 'object',
+  workers: 'number',
+  ratePerSecond: 'number',
+  timeLimitMs: 'number',
+  timeoutMs: 'number',
+  seed: 'number',
+  faults: 'object',
+  store: 'string',
+  signal: 'object',
 }
 const faultNames: Names<ServiceFaults> = { cluster: true, kinds: true, intervalMs: true }
 

@@ -31,7 +31,7 @@ const optionNames: Names<TestDureOptions> = {
   realWaitMs: true,
   around: true,
   sql: true,
-  logger: true,
+  logger: 'object',
 }
 
 /**

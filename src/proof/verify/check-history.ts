@@ -1,4 +1,5 @@
 import { unreachable } from '../../foundation/assert.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { linearizabilityModel, withKeysApart } from './catalogue/linearizability-model.ts'
 import { type CheckRequest, type NamedCheck, nameCheck } from './catalogue/named-check.ts'
 import { runSingleCheck } from './catalogue/single-checks.ts'
@@ -28,6 +29,14 @@ export interface CheckHistoryOptions extends CheckRequest {
  * model, level or option.
  */
 export function checkHistory(history: RecordedHistory, options: CheckHistoryOptions = {}): CheckResult {
+  checkOptions('checkHistory', options, {
+    budget: 'object',
+    model: 'string',
+    consistency: 'string',
+    initial: true,
+    nilRead: 'string',
+    settings: 'object',
+  })
   return runNamedCheck(history, nameCheck(options, history), options.budget)
 }
 

@@ -29,13 +29,13 @@ export interface SimulateOptions {
 }
 
 const optionNames: Names<SimulateOptions> = {
-  seed: true,
-  seeds: true,
-  durationMs: true,
-  limitMs: true,
+  seed: 'number',
+  seeds: ['number', 'object'],
+  durationMs: 'number',
+  limitMs: 'number',
   faults: true,
-  describeMessage: true,
-  replay: true,
+  describeMessage: 'function',
+  replay: 'function',
 }
 
 export interface SimulatedRun {

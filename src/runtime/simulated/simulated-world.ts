@@ -1,3 +1,4 @@
+import { checkOptions } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Random } from '../random.ts'
 import type { Runtime } from '../runtime.ts'
@@ -62,6 +63,7 @@ export class SimulatedWorld {
 
   /** Checks the condition every virtual millisecond until it holds. Throws `timeout` after `withinMs`. */
   async until(condition: () => boolean, options: { readonly withinMs: number }): Promise<void> {
+    checkOptions('world.until', options, { withinMs: 'number' })
     const endMs = this.nowMs + options.withinMs
     while (!condition()) {
       if (this.nowMs >= endMs) {

@@ -1,5 +1,6 @@
 import { assert } from '../../foundation/assert.ts'
 import { utf8 } from '../../foundation/bytes.ts'
+import { checkOptions } from '../../foundation/check-names.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { eachAfterMicrotasks } from '../node/each-after-microtasks.ts'
@@ -67,6 +68,13 @@ export class Simulation {
   #nemesis: Nemesis | undefined
 
   constructor(options: SimulationOptions) {
+    checkOptions('Simulation', options, {
+      seed: 'number',
+      faults: 'object',
+      pictureEvents: 'number',
+      describeMessage: 'function',
+      replay: 'string',
+    })
     this.#options = options
     this.seed = options.seed
     this.random = new SeededRandom(options.seed)
@@ -117,6 +125,7 @@ export class Simulation {
 
   /** Creates a process. With a `nodeId` it is a cluster member, and otherwise a client. */
   spawn(name: string, options: ProcessOptions = {}): SimulatedProcess {
+    checkOptions('simulation.spawn', options, { nodeId: 'number', promises: 'boolean', disturbed: 'boolean' })
     const process = new SimulatedProcess(this, name, this.#processes.length, options)
     assert(process.nodeId >= 0 && process.nodeId <= NODE_ID_MAX, 'a node id is from 1 to NODE_ID_MAX')
     assert(!this.#members.has(process.nodeId), `node id ${process.nodeId} is given once`)
@@ -149,6 +158,7 @@ export class Simulation {
    * heals everything.
    */
   unleash(options: NemesisOptions): Nemesis {
+    checkOptions('simulation.unleash', options, { untilMs: 'number', enough: 'function', atMostMs: 'number' })
     assert(this.#nemesis === undefined, 'the nemesis is unleashed once')
     this.#nemesis = new Nemesis(this, this.random.fork('nemesis'), options)
     return this.#nemesis
@@ -164,6 +174,7 @@ export class Simulation {
 
   /** Runs synchronously up to the virtual time `untilMs`. For code with promises, use `runAwaiting`. */
   run(options: { readonly untilMs: number }): void {
+    checkOptions('simulation.run', options, { untilMs: 'number' })
     const untilUs = options.untilMs * 1_000
     while (this.#queue.nextTimeUs <= untilUs) this.#step()
     if (untilUs > this.#nowUs) this.#nowUs = untilUs
@@ -171,6 +182,7 @@ export class Simulation {
 
   /** Runs until the condition holds after an event, for at most `withinMs`. Returns whether it holds. */
   runUntil(condition: () => boolean, options: { readonly withinMs: number }): boolean {
+    checkOptions('simulation.runUntil', options, { withinMs: 'number' })
     const untilUs = this.#nowUs + options.withinMs * 1_000
     while (!condition()) {
       if (this.#queue.nextTimeUs > untilUs) {
@@ -191,6 +203,7 @@ export class Simulation {
     options: { readonly withinMs: number },
     guard: { enter(): void; leave(): void } = { enter() {}, leave() {} },
   ): Promise<boolean> {
+    checkOptions('simulation.runAwaiting', options, { withinMs: 'number' })
     const untilUs = this.#nowUs + options.withinMs * 1_000
     let held = false
     await eachAfterMicrotasks(() => {

@@ -23,7 +23,7 @@ export interface MergeOptions {
 /** The shard key column of each table, or `null` for a table that every shard holds in full. */
 export type ShardTables = Readonly<Record<string, string | null>>
 
-const names: Names<MergeOptions> = { orderBy: true, limit: true, combine: true }
+const names: Names<MergeOptions> = { orderBy: 'string', limit: true, combine: 'object' }
 
 export function checkMergeOptions(options: MergeOptions): void {
   checkNames('the options of search', options, names)

@@ -153,7 +153,10 @@ test('replies and the report are removed with their run', async () => {
 
 test.for([
   [(steps) => steps.messages('loop', 'add' as never), 'pass an array'],
-  [(steps) => steps.messages('loop', ['add'], { schemas: { ad: z.string() } }), 'has a schema for "ad"'],
+  [
+    (steps) => Array.fromAsync(steps.messages('loop', ['add'], { schemas: { ad: z.string() } })),
+    'has a schema for "ad"',
+  ],
   [(steps) => steps.report('x'.repeat(70_000)), 'at most 65536'],
   [(steps) => steps.step('inside', () => steps.report(1), { attempts: 1 }), 'inside the step inside'],
 ] as [(steps: Steps) => unknown, string][])('a wrong call says what to do (%#)', async ([call, advice]) => {

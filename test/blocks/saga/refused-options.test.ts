@@ -30,6 +30,8 @@ async function paidOrder(ship: Ship) {
 test.for<[string, Ship, object, string]>([
   ['a misspelled option of a step', step, { retryFor: HOUR }, 'did you mean "retryForMs"?'],
   ['a misspelled option of a fan-out', jobs, { backoff: 5 }, 'did you mean "backoffMs"?'],
+  ['an option of the wrong type', step, { attempts: '1' }, 'attempts is a string'],
+  ['a flag of the wrong type', jobs, { allSettled: 'yes' }, 'allSettled is a string'],
   ['a misplaced option of a fan-out', jobs, { concurrency: 3 }, 'set it on queue.work'],
   ['an invalid setting of jobs', jobs, { attempts: '1' }, 'attempts is "1"'],
   ['an invalid setting of an empty fan-out', noJobs, { attempts: '1' }, 'attempts is "1"'],

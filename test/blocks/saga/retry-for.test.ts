@@ -144,8 +144,8 @@ test.for([
 
 test('retryForMs must be a duration', async () => {
   const { dure, run } = await inOutage(0, (steps, mail) =>
-    steps.step('mail', mail, { retryForMs: '1h' as never }).catch(({ message }) => message),
+    steps.step('mail', mail, { retryForMs: -1 }).catch(({ message }) => message),
   )
-  expect(await run.result()).toContain('retryForMs is "1h"')
+  expect(await run.result()).toContain('retryForMs is -1')
   expect(() => dure.saga('other', () => {}, { retryForMs: -1 })).toThrow('retryForMs is -1')
 })

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Dure } from '../../../src/app/dure.ts'
 import { SAGA_STATES } from '../../../src/blocks/saga/inspect.ts'
+import { withoutUndefined } from '../../../src/foundation/without-undefined.ts'
 import { Guarantee, Violation } from '../../support/guarantee.ts'
 import { never } from '../harness/handler.ts'
 
@@ -18,7 +19,8 @@ export async function checkLists(dure: Dure, name: string): Promise<void> {
       const expected = all.filter((run) => (key ?? run.key) === run.key && (state ?? run.state) === run.state)
       if (expected.length === 0) continue
       LISTS_MATCHING_RUNS.applied()
-      const listed = (await Array.fromAsync(saga.list({ key, state, newestFirst: true }))).map(({ id }) => id)
+      const options = withoutUndefined({ key, state, newestFirst: true })
+      const listed = (await Array.fromAsync(saga.list(options))).map(({ id }) => id)
       if (
         !isDeepStrictEqual(
           listed,

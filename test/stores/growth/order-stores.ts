@@ -33,7 +33,7 @@ function setup(dure: Dure, store: Store) {
       await steps.sleep('pause', 1_000)
       await steps.step('last', (step) => record('last step', order, step as never))
     },
-    PATIENT,
+    { retryForMs: PATIENT.retryForMs },
   )
   const work = () =>
     Promise.all([

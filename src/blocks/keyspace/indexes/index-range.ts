@@ -1,5 +1,5 @@
 import { prefixEnd } from '../../../foundation/bytes.ts'
-import type { Names } from '../../../foundation/check-names.ts'
+import { FILTER, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import {
@@ -36,8 +36,8 @@ export interface IndexRange<By = IndexValue> {
 }
 
 export const indexRangeNames: Names<IndexRange> = {
-  equals: true,
-  prefix: true,
+  equals: FILTER,
+  prefix: FILTER,
   from: true,
   to: true,
   reverse: true,

@@ -6,7 +6,7 @@ import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { validateCallOptions } from '../../../ports/key-value/validation.ts'
+import { checkCallOptions, validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { inSpan } from '../../../tracing/in-span.ts'
 import type { ListedEntry } from '../list-options.ts'
@@ -167,7 +167,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
 
   /** Reports whether the index is complete. Like every use of the index, it starts or continues the build. */
   async state(options?: CallOptions): Promise<IndexState> {
-    validateCallOptions(options)
+    checkCallOptions('index.state', options)
     const call = this.#set.call(options)
     return call.reading(() => this.#state(call))
   }
@@ -201,7 +201,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
    * the index is usable nevertheless.
    */
   async ready(options: CallOptions = {}): Promise<void> {
-    validateCallOptions(options)
+    checkCallOptions('index.ready', options)
     const { space } = this.#set
     const call = new IndexCall(space.context, space.where, options)
     const repair = new Repair(space, await this.#readyCatalog(call), call)

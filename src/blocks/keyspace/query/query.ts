@@ -1,4 +1,4 @@
-import { checkNames, type Names } from '../../../foundation/check-names.ts'
+import { checkNames, FILTER, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -73,8 +73,8 @@ export type List<Value> = (
 
 const names: Names<AnyQuery<unknown>> = {
   index: true,
-  prefix: true,
-  where: true,
+  prefix: FILTER,
+  where: FILTER,
   select: true,
   sort: true,
   limit: true,

@@ -98,7 +98,7 @@ async function pagesOf(keyspace: Keyspace<unknown>, options: AnyQuery<unknown>) 
 }
 
 /** The keys of all pages, found by filtering and sorting the whole keyspace at once. */
-async function expectedKeys(keyspace: Keyspace<unknown>, { where, sort, prefix }: AnyQuery<unknown>) {
+async function expectedKeys(keyspace: Keyspace<unknown>, { where, sort, prefix = '' }: AnyQuery<unknown>) {
   const matches = typeof where === 'string' ? parseCondition(where) : () => true
   const order = new Order(sort)
   const entries = await Array.fromAsync(keyspace.list({ prefix, onUnreadable: () => {} }))

@@ -1,5 +1,5 @@
 import { compareBytes, text, utf8 } from '../../../foundation/bytes.ts'
-import { checkOptions, type Names } from '../../../foundation/check-names.ts'
+import { checkOptions, FILTER, type Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
@@ -44,7 +44,7 @@ export interface DiscardManyOptions extends DiscardOptions {
   readonly olderThanMs?: number | undefined
 }
 
-const discardNames: Names<DiscardManyOptions> = { olderThanMs: true, keepKeys: true, ...callNames }
+const discardNames: Names<DiscardManyOptions> = { olderThanMs: FILTER, keepKeys: true, ...callNames }
 
 interface Resolution {
   readonly context: BlockContext

@@ -1,4 +1,4 @@
-import { checkOptions } from '../../../foundation/check-names.ts'
+import { checkOptions, type Misplaced } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { countRange } from '../../../ports/key-value/count-rows.ts'
 import type { CallOptions, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
@@ -110,8 +110,8 @@ export const keyScopeOf = ({ context, queue }: QueueRef): KeyScope => ({
     ),
 })
 
-export function checkCall(call: string, options: CallOptions = {}): CallOptions {
-  checkOptions(call, options, callNames)
+export function checkCall(call: string, options: CallOptions = {}, misplaced?: Misplaced): CallOptions {
+  checkOptions(call, options, callNames, misplaced)
   const { signal, timeoutMs } = options
   validateCallOptions({ signal, timeoutMs })
   return { signal, timeoutMs }

@@ -146,19 +146,13 @@ test('work() rejects when the role is missing, and starts during an outage', () 
     await (await queue.add(1)).result()
   }))
 
-test('each option of another queue library gets one warning that names the equivalent in Dure', () =>
+test('each option of another queue library is refused with an error that names the equivalent in Dure', () =>
   inVirtualTime(async ({ start }) => {
-    const logger = recordingLogger()
-    const { dure } = start({ logger })
+    const { dure } = start()
     const queue = dure.queue('mails')
-    for (const _ of [1, 2]) await queue.add(1, { startAfter: 60, jobId: 'a', retryDelay: 3 } as object)
-    await dure.transact((tx) => tx.add(queue, 1, { singletonKey: 'a' } as object))
-    expect(logger.entries.map(({ message }) => message)).toEqual([
-      expect.stringMatching(/^queue.add ignores the option "startAfter": use "runAt"/),
-      expect.stringMatching(/"jobId": use "uniqueKey" .* or "idempotencyKey"/),
-      expect.stringMatching(/"retryDelay": pass "backoffMs" to queue.add/),
-      expect.stringMatching(/^tx.add .* use "uniqueKey"/),
-    ])
+    await expect(queue.add(1, { retryDelay: 3 } as object)).rejects.toThrow('pass "backoffMs" to queue.add')
+    const adding = dure.transact((tx) => tx.add(queue, 1, { singletonKey: 'a' } as object))
+    await expect(adding).rejects.toThrow('tx.add: use "uniqueKey"')
   }))
 
 test('add joins the tx of dure.transact, and refuses an SQL transaction that the store cannot join', () =>

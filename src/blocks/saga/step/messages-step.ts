@@ -11,7 +11,7 @@ import { putReply, replyKey } from '../storage/replies.ts'
 import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 import { asEnded, withMessageDropped } from '../storage/step-transitions.ts'
 import { logDropped, replyStepOf, type Turn } from '../storage/taken-messages.ts'
-import { checkMessages, checkMessagesNames, failIfRefused } from './check-steps.ts'
+import { checkMessages, checkMessagesOptions, failIfRefused } from './check-steps.ts'
 import { awaitMessage } from './receive-step.ts'
 import { refuseQuestion } from './refuse-question.ts'
 
@@ -29,10 +29,10 @@ export function messagesStep(
   names: readonly string[],
   options: MessagesOptions<Record<string, unknown>> = {},
 ): AsyncIterable<SagaMessage> {
-  checkMessages(name, names, options)
+  checkMessages(name, names)
   const { waitMs = Number.POSITIVE_INFINITY, schemas = {} } = options
   const schemaOf = (each: string) => (Object.hasOwn(schemas, each) ? schemas[each] : undefined)
-  const check = () => checkMessagesNames(options)
+  const check = () => checkMessagesOptions(name, names, options)
   const loop = { names: [...names], waitMs: Math.max(0, waitMs), schemaOf, check }
   // The number continues if the function leaves the loop, and iterates again.
   let count = 0

@@ -1,5 +1,5 @@
 import { compareBytes, text } from '../../../foundation/bytes.ts'
-import { checkOptions, type Names } from '../../../foundation/check-names.ts'
+import { checkOptions, type Names, stringFilter } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -76,7 +76,12 @@ export interface ListSchedulesOptions extends CallOptions {
   readonly limit?: number | undefined
 }
 
-const listNames: Names<ListSchedulesOptions> = { prefix: true, after: true, limit: true, ...callNames }
+const listNames: Names<ListSchedulesOptions> = {
+  prefix: stringFilter,
+  after: true,
+  limit: true,
+  ...callNames,
+}
 
 /** Returns the operations that change a schedule, given its rows. */
 type Plan = (rows: ScheduleRows) => Operation[]

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 
@@ -54,6 +55,12 @@ export function checkedIdempotentOptions<Request>(
         "or idempotent(dure, { callerOf: () => 'public' }) on a route whose responses any caller may see",
     )
   }
+  checkOptions<object>('idempotent', options, {
+    callerOf: true,
+    name: true,
+    rerunAfterCrash: 'boolean',
+    bodyBytesMax: 'number',
+  })
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     refuseArgument(`the name of idempotent is ${described(name)}`, 'use a string such as "payments"')
   return { ...options }

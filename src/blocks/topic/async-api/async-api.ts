@@ -1,7 +1,9 @@
+import { checkOptions, FILTER } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { EventLog } from '../../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { readNames } from '../../../ports/key-value/names.ts'
 import { listNames } from '../../core/rows/list-names.ts'
 import { topicNames } from '../inspect.ts'
 import { type JsonSchema, storedSchema } from './event-schema.ts'
@@ -34,9 +36,16 @@ interface TopicDescription {
 /** Describes the topics, the schemas of their events and their consumer groups as an AsyncAPI document. */
 export async function asyncApi(
   { store, log }: { readonly store: KeyValueStore; readonly log: EventLog },
-  { title = 'Events', version = '1.0.0', topics }: AsyncApiOptions = {},
+  options: AsyncApiOptions = {},
   readOptions?: ReadOptions,
 ): Promise<AsyncApiDocument> {
+  checkOptions('dure.asyncApi', options, {
+    title: 'string',
+    version: 'string',
+    topics: { type: 'object', advice: FILTER },
+  })
+  checkOptions('dure.asyncApi', readOptions, readNames)
+  const { title = 'Events', version = '1.0.0', topics } = options
   const known = await topicNames(store, readOptions)
   const missing = topics?.find((name) => !known.includes(name))
   if (missing !== undefined)

@@ -11,6 +11,7 @@ import type {
   NewEvent,
   ReadLogOptions,
 } from '../../../ports/event-log/event-log.ts'
+import { uncheckedStore } from '../../../ports/key-value/checked-store.ts'
 import type {
   Append,
   CallOptions,
@@ -85,7 +86,7 @@ export class StoredEventLog implements EventLog {
 
   /** `readOptions` apply to reads of events. By default, the store's own defaults apply. */
   constructor(store: KeyValueStore, readOptions: ReadOptions = {}, firstPageRows = FIRST_PAGE_ROWS) {
-    this.#store = store
+    this.#store = uncheckedStore(store)
     this.#readOptions = readOptions
     this.#firstPageRows = firstPageRows
     const { engine, durability } = store.guarantees

@@ -3,6 +3,7 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 import { type KeptAlive, keepAliveAge } from '../../../ports/key-value/keep-alive-age.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../../ports/key-value/lease.ts'
+import { checkCallOptions } from '../../../ports/key-value/validation.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Client } from '../client.ts'
 import type { RunCall } from '../run-call.ts'
@@ -69,6 +70,7 @@ export class ClientLease implements Lease, KeptAlive {
   }
 
   release(options: CallOptions = {}): Promise<void> {
+    checkCallOptions('lease.release', options)
     if (this.#released !== undefined) return this.#released
     const releasing = this.#release(options)
     this.#released = releasing

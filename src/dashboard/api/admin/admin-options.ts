@@ -1,3 +1,4 @@
+import { checkOptions, type Names } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 
@@ -57,7 +58,12 @@ export interface AdminOptions<Request> {
   readonly origins?: readonly string[] | undefined
 }
 
-const NAMES = ['authorize', 'readOnly', 'onAudit', 'origins']
+const names: Names<AdminOptions<unknown>> = {
+  authorize: true,
+  readOnly: 'boolean',
+  onAudit: 'function',
+  origins: true,
+}
 
 /**
  * Validates the options of `adminApp`, and throws `invalid`. Unknown options are refused, because a typo such as
@@ -72,12 +78,8 @@ export function checkAdminOptions<Request>(options: AdminOptions<Request>): void
       `needs an authorize function, because it exposes all data of the store; got ${described(options?.authorize)}: pass { authorize: (request) => isAdministrator(request) }`,
     )
   }
-  const { readOnly = false, onAudit, origins = [] } = options
-  const unknown = Object.keys(options).find((name) => !NAMES.includes(name))
-  if (unknown !== undefined) refuse(`has no option ${unknown}: use ${NAMES.join(', ')}`)
-  if (typeof readOnly !== 'boolean') refuse(`needs true or false for readOnly; got ${described(readOnly)}`)
-  if (onAudit !== undefined && typeof onAudit !== 'function')
-    refuse(`needs a function for onAudit; got ${described(onAudit)}`)
+  checkOptions('adminApp', options, names)
+  const { origins = [] } = options
   if (
     !Array.isArray(origins) ||
     !origins.every((each) => URL.canParse(each) && new URL(each).origin === each)

@@ -6,6 +6,7 @@ import { messageOf } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../../ports/key-value/validation.ts'
 import { Call, type Calls } from '../../core/call.ts'
 import type { Connections } from '../connections.ts'
@@ -151,7 +152,7 @@ function checked(options: StoreTransactionOptions): StoreTransactionOptions {
   checkNames(
     'the options of transaction',
     options,
-    { isolation: true, timeoutMs: true, signal: true },
+    { isolation: true, ...callNames },
     { isolationLevel: { meant: 'isolation' } },
   )
   const { isolation, timeoutMs, signal } = options

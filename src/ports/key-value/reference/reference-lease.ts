@@ -1,5 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { CallOptions } from '../call-options.ts'
 import type { FencingToken, Lease } from '../lease.ts'
+import { checkCallOptions } from '../validation.ts'
 import type { ModelLease, ReferenceModel } from './reference-model.ts'
 
 /** The client side of a lease in the reference model. It renews the lease three times per time to live. */
@@ -28,7 +30,8 @@ export class ReferenceLease implements Lease {
     else this.#scheduleRenewal()
   }
 
-  async release(): Promise<void> {
+  async release(options?: CallOptions): Promise<void> {
+    checkCallOptions('lease.release', options)
     await undefined
     this.#release('it was released')
     await undefined

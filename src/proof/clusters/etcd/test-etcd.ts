@@ -1,4 +1,5 @@
 import { mkdir } from 'node:fs/promises'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import type { ClusterUnderTest, Cut } from '../../chaos/nemesis/cluster-under-test.ts'
@@ -33,7 +34,9 @@ export interface TestEtcd extends ClusterUnderTest, AsyncDisposable {
  * It runs the `etcd` in PATH, or the program that the environment variable `ETCD` names. Disposing of the cluster
  * removes its data. A member that exits by itself is reported as a process warning.
  */
-export async function testEtcd({ nodes = 3, logDirectory }: TestEtcdOptions = {}): Promise<TestEtcd> {
+export async function testEtcd(options: TestEtcdOptions = {}): Promise<TestEtcd> {
+  checkOptions('testEtcd', options, { nodes: 'number', logDirectory: 'string' })
+  const { nodes = 3, logDirectory } = options
   if (!(Number.isInteger(nodes) && nodes >= 1 && nodes <= NODES_MAX))
     throw new DureError('invalid', `asked for ${nodes} etcd members: use a number from 1 to ${NODES_MAX}`)
   if (logDirectory !== undefined) await mkdir(logDirectory, { recursive: true })

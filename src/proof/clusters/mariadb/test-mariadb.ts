@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { asNobody, chownToNobody } from '../../../runtime/node/programs/as-nobody.ts'
 import { openPool } from '../../../sql/dialects/mariadb/open-pool.ts'
@@ -54,10 +55,9 @@ interface Server {
  * It uses an installed MariaDB (`apt-get install mariadb-server-core mariadb-client-core`), or the programs
  * in the directory `MARIADB`. The data is in a temporary directory that is removed on close, or when the process ends.
  */
-export async function testMariadb({
-  replicas = 0,
-  logDirectory,
-}: TestMariadbOptions = {}): Promise<TestMariadb> {
+export async function testMariadb(options: TestMariadbOptions = {}): Promise<TestMariadb> {
+  checkOptions('testMariadb', options, { replicas: 'number', logDirectory: 'string' })
+  const { replicas = 0, logDirectory } = options
   if (!(Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX)) {
     throw new DureError('invalid', `asked for ${replicas} replicas: use a number from 0 to ${REPLICAS_MAX}`)
   }

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { childrenOf, requirePausing } from '../../../runtime/node/platform/processes.ts'
 import { hasSignals } from '../../../runtime/node/platform/system.ts'
@@ -50,6 +51,12 @@ interface Server {
  * `POSTGRES`. The data is in a temporary directory that is removed on close, or when the process ends.
  */
 export async function testPostgres(options: TestPostgresOptions = {}): Promise<TestPostgres> {
+  checkOptions('testPostgres', options, {
+    replicas: 'number',
+    lagMs: 'number',
+    synchronous: 'boolean',
+    logDirectory: 'string',
+  })
   const { replicas = 0, lagMs = 0, synchronous = false, logDirectory } = options
   if (!(Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX)) {
     throw new DureError('invalid', `asked for ${replicas} replicas: use a number from 0 to ${REPLICAS_MAX}`)

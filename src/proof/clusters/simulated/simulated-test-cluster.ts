@@ -6,6 +6,7 @@ import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import { noTableFaults } from '../../../cluster/storage/table/memory/table-faults.ts'
 import type { NodeStatus } from '../../../cluster/wire/node-status.ts'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
 import { type ClusterPlan, SimulatedCluster, type SimulatedNode } from '../../simulation/simulated-cluster.ts'
@@ -49,7 +50,9 @@ export class SimulatedTestCluster implements TestCluster {
     throw onlyHere('cannot be given to testService')
   }
 
-  async open({ node }: { readonly node?: number } = {}): Promise<Dure> {
+  async open(options: { readonly node?: number } = {}): Promise<Dure> {
+    checkOptions('cluster.open', options, { node: 'number' })
+    const { node } = options
     const addresses = node === undefined ? this.#cluster.addresses : [`node/${this.#node(node).id}`]
     const process = this.#world.spawn(`client ${++this.#clients}`)
     let store: ClientStore | undefined
@@ -63,10 +66,9 @@ export class SimulatedTestCluster implements TestCluster {
     return new Dure(withVirtualTime(store!, this.#pump), time)
   }
 
-  async leader({
-    among = this.nodes,
-    timeoutMs = LEADER_TIMEOUT_MS,
-  }: Parameters<TestCluster['leader']>[0] = {}): Promise<number> {
+  async leader(options: Parameters<TestCluster['leader']>[0] = {}): Promise<number> {
+    checkOptions('cluster.leader', options, { among: 'object', timeoutMs: 'number' })
+    const { among = this.nodes, timeoutMs = LEADER_TIMEOUT_MS } = options
     const asked = among.map((node) => this.#node(node))
     const deadlineMs = this.#world.nowMs + timeoutMs
     for (;;) {

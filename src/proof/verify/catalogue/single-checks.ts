@@ -51,8 +51,9 @@ const byName: Readonly<Record<SingleName, SingleCheck>> = {
 export function runSingleCheck(history: RecordedHistory, named: NamedCheck): CheckResult {
   const { name, initial, nilRead, settings } = named
   const check = byName[name as SingleName]
+  const { keyed: _, ...own } = settings ?? {}
   const options = {
-    ...settings,
+    ...own,
     ...(initial !== undefined && { initial }),
     ...(nilRead !== undefined && { nilRead }),
   }

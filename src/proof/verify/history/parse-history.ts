@@ -1,4 +1,5 @@
 import { unreachable } from '../../../foundation/assert.ts'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryEvent } from './event.ts'
 import { detectFormat } from './format/detect-format.ts'
@@ -75,6 +76,7 @@ export function streamHistory(
   text: string | Uint8Array | HistoryChunks,
   options: ParseOptions = {},
 ): HistoryStream {
+  checkOptions('streamHistory', options, { format: 'string', fileName: 'string' })
   const source = new TextSource(decodeChunks(chunksOf(text)))
   try {
     const stream = openStream(source, options)

@@ -1,4 +1,5 @@
 import { unreachable } from '../../../foundation/assert.ts'
+import { checkOptions } from '../../../foundation/check-names.ts'
 import type { HistoryEvent } from './event.ts'
 import { type HistoryFormat, originOf } from './format/history-format.ts'
 import { dureHeader, dureLine } from './format/write-dure.ts'
@@ -37,6 +38,7 @@ const chunkCharacters = 1 << 16
  * express throws a `HistoryError` that names it.
  */
 export function* writeHistory(history: WrittenHistory, options: WriteOptions = {}): Generator<string> {
+  checkOptions('writeHistory', options, { format: 'string' })
   const { header, line, end } = writerOf(options.format ?? 'dure', history.origin)
   let chunk = header
   let position = 0

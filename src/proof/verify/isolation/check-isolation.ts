@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { counted } from '../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
 import type { Transaction } from '../history/transaction.ts'
@@ -64,6 +65,7 @@ export function checkIsolation(
   history: IsolationHistory | RecordedHistory | readonly Transaction[],
   options: IsolationOptions,
 ): IsolationResult {
+  checkOptions('checkIsolation', options, { consistency: 'string', budget: 'object' })
   const level = parseIsolationLevel(options.consistency)
   const compact = history instanceof IsolationHistory ? history : isolationHistoryOf(history)
   return new Check(compact, level, options.budget ?? {}).run()

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
 import type { Transaction } from '../history/transaction.ts'
 import type { Budget } from '../verdict/budget.ts'
@@ -28,6 +29,7 @@ export function strongestIsolation(
   history: IsolationHistory | RecordedHistory | readonly Transaction[],
   options: { readonly budget?: Budget } = {},
 ): StrongestIsolation {
+  checkOptions('strongestIsolation', options, { budget: 'object' })
   const compact = history instanceof IsolationHistory ? history : isolationHistoryOf(history)
   const results: IsolationResult[] = []
   let strongest: IsolationLevel | undefined

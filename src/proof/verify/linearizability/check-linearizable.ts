@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import type { History } from '../history/operation.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
 import type { Budget } from '../verdict/budget.ts'
@@ -48,8 +49,10 @@ export function checkLinearizable<Input, Output>(
 export function checkLinearizable<Input, Output>(
   history: RecordedHistory | History<Input, Output>,
   model: AnyModel<Input, Output> | AnyLibraryModel,
-  { budget = {}, findAll = false }: CheckOptions = {},
+  options: CheckOptions = {},
 ): LinearizabilityResult {
+  checkOptions('checkLinearizable', options, { budget: 'object', findAll: 'boolean' })
+  const { budget = {}, findAll = false } = options
   const split = splitHistory(history as History<Input, Output>, model as AnyModel<Input, Output>)
   return combineParts(takeTurns(split.parts, specificationOf(split.model), budget, findAll))
 }

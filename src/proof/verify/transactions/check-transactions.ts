@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../foundation/check-names.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type AnomalyName, modelsRuledOutBy } from '../consistency/anomaly-name.ts'
 import {
@@ -96,6 +97,18 @@ export function checkTransactions(
   history: RecordedHistory,
   options: TransactionsOptions,
 ): TransactionsResult {
+  checkOptions('checkTransactions', options, {
+    workload: 'string',
+    consistency: 'string',
+    budget: 'object',
+    examplesMax: 'number',
+    predicateReads: 'object',
+    initial: true,
+    initialState: 'boolean',
+    writesFollowReads: 'boolean',
+    sequentialKeys: 'boolean',
+    linearizableKeys: 'boolean',
+  })
   const model = parseConsistencyModel(options.consistency ?? 'serializable')
   const scope = modelScope(model)
   if ((scope === 'real-time' || scope === 'object') && history.origin === 'isolation') {

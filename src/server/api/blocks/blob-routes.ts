@@ -2,6 +2,7 @@ import type { Context } from 'hono'
 import * as z from 'zod'
 import { logOf } from '../../../blocks/core/monitor.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { withoutUndefined } from '../../../foundation/without-undefined.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { parseJson, streamBody } from '../../transport/request-body.ts'
 import { withoutRequestTimeout } from '../../transport/slow-client-limits.ts'
@@ -106,7 +107,9 @@ export const blobRoutes: readonly Route[] = [
     query: pageQuery.extend({ prefix }),
     response: pageOf(blobInfo),
     async handle({ dure, params, query: { prefix, cursor, limit }, call }) {
-      const blobs = dure.blobs(params.store).list({ prefix, after: cursor, limit: limit + 1, ...call })
+      const blobs = dure
+        .blobs(params.store)
+        .list(withoutUndefined({ prefix, after: cursor, limit: limit + 1, ...call }))
       const { items, next } = await takePage(blobs, limit, ({ key }) => key)
       return { items: items.map(snakeCased), next }
     },
@@ -126,7 +129,7 @@ export const blobRoutes: readonly Route[] = [
     }),
     response: z.object({ deleted: z.array(z.string()) }),
     handle: async ({ dure, params, body: { prefix, keep_last: keepLast, dry_run: dryRun }, call }) => ({
-      deleted: await dure.blobs(params.store).prune({ prefix, keepLast, dryRun, ...call }),
+      deleted: await dure.blobs(params.store).prune(withoutUndefined({ prefix, keepLast, dryRun, ...call })),
     }),
   }),
 ]

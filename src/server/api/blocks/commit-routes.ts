@@ -156,7 +156,7 @@ export const commitRoutes: readonly Route[] = [
     async handle({ dure, overview, user, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
       const written = new Set(body.allow_duplicates ? [] : body.puts.map(({ keyspace }) => keyspace))
-      const stores = { store: dure.store, overview: overview.store }
+      const stores = { store: dure[internal].context.store, overview: overview.store }
       await Promise.all([...written].map((keyspace) => checkUniqueIndexes(stores, keyspace, call.timeoutMs)))
       const topics = new Set(body.events.map(({ topic }) => topic))
       await Promise.all([...topics].map((topic) => checkPublishable(overview, topic, call)))

@@ -1,6 +1,7 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { inspectKeys, isSagaPaused, type KeyState } from '../../../blocks/saga/inspect.ts'
+import { internal } from '../../../foundation/internal.ts'
 import { pageOf, pageQuery, queueParams } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -121,7 +122,7 @@ export const controlRoutes: readonly Route[] = [
     response: sagaDetails,
     handle: async ({ dure, params: { saga }, call }) => ({
       name: saga,
-      paused: await isSagaPaused(dure.store, saga, call),
+      paused: await isSagaPaused(dure[internal].context.store, saga, call),
     }),
   }),
   ...ACTIONS.map((action) =>

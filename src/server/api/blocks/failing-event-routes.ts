@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import { readFailingEvents, resolveFailingEvent } from '../../../blocks/topic/admin.ts'
+import { internal } from '../../../foundation/internal.ts'
 import { changed, pageOf, pageQuery, resourceName, topicParams } from '../schemas.ts'
 import { snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -43,7 +44,7 @@ const actionRoute = (action: 'retry' | 'dead-letter', operationId: string, summa
     params: groupParams.extend({ position }),
     response: changed,
     async handle({ dure, params, call }) {
-      return { changed: await resolveFailingEvent(dure.store, params, action, call) }
+      return { changed: await resolveFailingEvent(dure[internal].context.store, params, action, call) }
     },
   })
 
@@ -62,7 +63,7 @@ export const failingEventRoutes: readonly Route[] = [
     }),
     response: pageOf(failingEvent),
     async handle({ dure, params, query: { cursor, limit }, call }) {
-      const events = readFailingEvents(dure.store, params, { ...call, after: cursor })
+      const events = readFailingEvents(dure[internal].context.store, params, { ...call, after: cursor })
       const items: FailingEvent[] = []
       for await (const { retry: _retry, deadLetter: _deadLetter, ...event } of events) {
         if (items.length === limit) return { items, next: items.at(-1)!.position }

@@ -4,6 +4,7 @@ import { addEach, discardDeadLetter, jobLimits, replaySelected } from '../../../
 import { hasEnded } from '../../../blocks/queue/handle/job-state.ts'
 import { jobHandleOf, listJobPage, readJob, readPerKey } from '../../../blocks/queue/inspect.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { internal } from '../../../foundation/internal.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { problemSchema, toProblem } from '../../transport/problem.ts'
 import { NotFound } from '../definition.ts'
@@ -288,7 +289,7 @@ export const jobRoutes: readonly Route[] = [
       const isOrdered =
         action === 'retry' &&
         (selection.state ?? 'dead') === 'dead' &&
-        (await readPerKey(dure.store, queue, call))?.concurrency === 1
+        (await readPerKey(dure[internal].context.store, queue, call))?.concurrency === 1
       const ordered = new Map<string, JobResult>()
       if (isOrdered) {
         const { ids } = body

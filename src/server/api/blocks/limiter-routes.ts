@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import { resetLimiterKey } from '../../../blocks/limiter/admin.ts'
+import { internal } from '../../../foundation/internal.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { changed, resourceName } from '../schemas.ts'
 import { snakeCased } from './conversions.ts'
@@ -47,7 +48,7 @@ export const limiterRoutes: readonly Route[] = [
     body: z.strictObject({ key }),
     response: changed,
     handle: async ({ dure, params, body, call }) => ({
-      changed: await resetLimiterKey(dure.store, params.limiter, body.key, call),
+      changed: await resetLimiterKey(dure[internal].context.store, params.limiter, body.key, call),
     }),
   }),
 ]

@@ -40,7 +40,7 @@ export const lockRoutes: readonly Route[] = [
     response: pageOf(lockSummary),
     async handle({ dure, query, call }) {
       const { locks, next } = await listLockPage(
-        dure.store,
+        dure[internal].context.store,
         { after: query.cursor, limit: query.limit },
         call,
       )

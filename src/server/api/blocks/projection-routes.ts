@@ -37,7 +37,12 @@ export const projectionRoutes: readonly Route[] = [
     response: pageOf(projectionSummary),
     async handle({ dure, query, call }) {
       const items: ProjectionSummary[] = []
-      for await (const found of listProjections(dure.store, dure[internal].log, call, query.cursor)) {
+      for await (const found of listProjections(
+        dure[internal].context.store,
+        dure[internal].log,
+        call,
+        query.cursor,
+      )) {
         const { name, version, state, topic, processes } = found
         const last = items.at(-1)?.name
         if (items.length >= query.limit && name !== last) return { items, next: last! }

@@ -6,6 +6,8 @@ import {
   type QueueSummary as QueueCounts,
   readPerKey,
 } from '../../../blocks/queue/inspect.ts'
+import { internal } from '../../../foundation/internal.ts'
+import { withoutUndefined } from '../../../foundation/without-undefined.ts'
 import { durationMs, nameCursor, pageOf, pageQuery, purgeRequest, queueParams } from '../schemas.ts'
 import { takePage } from '../take-page.ts'
 import { contextOf, snakeCased } from './conversions.ts'
@@ -70,7 +72,7 @@ export const queueRoutes: readonly Route[] = [
     response: queueDetails,
     async handle({ dure, params: { queue }, call }) {
       const counts = await countQueue(contextOf(dure), queue, call)
-      const perKey = await readPerKey(dure.store, queue, call)
+      const perKey = await readPerKey(dure[internal].context.store, queue, call)
       return { ...summaryOf(counts), per_key: perKey && snakeCased(perKey) }
     },
   }),
@@ -136,6 +138,10 @@ export const queueRoutes: readonly Route[] = [
     handle: ({ dure, params, body: { key, older_than_ms: olderThanMs }, call }) =>
       dure
         .queue(params.queue)
-        .purge(key === undefined ? { olderThanMs: olderThanMs!, ...call } : { key, olderThanMs, ...call }),
+        .purge(
+          withoutUndefined(
+            key === undefined ? { olderThanMs: olderThanMs!, ...call } : { key, olderThanMs, ...call },
+          ),
+        ),
   }),
 ]

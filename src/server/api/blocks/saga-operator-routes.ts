@@ -1,6 +1,7 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
 import { type RestartSelection, stepsInDoubt } from '../../../blocks/saga/steps-in-doubt.ts'
+import { withoutUndefined } from '../../../foundation/without-undefined.ts'
 import { changed, purgeRequest, queryNumber } from '../schemas.ts'
 import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
@@ -152,12 +153,14 @@ export const sagaOperatorRoutes: readonly Route[] = [
     }),
     response: z.object({ retried: z.int() }),
     handle: async ({ dure, params, body: { keep_messages, accept_changes, ...body }, call }) => ({
-      retried: await remoteSaga(dure, params.saga).retryMany({
-        ...body,
-        keepMessages: keep_messages,
-        acceptChanges: accept_changes,
-        ...call,
-      }),
+      retried: await remoteSaga(dure, params.saga).retryMany(
+        withoutUndefined({
+          ...body,
+          keepMessages: keep_messages,
+          acceptChanges: accept_changes,
+          ...call,
+        }),
+      ),
     }),
   }),
   route({

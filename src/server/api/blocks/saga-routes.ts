@@ -16,6 +16,7 @@ import {
 } from '../../../blocks/saga/inspect.ts'
 import type { Saga } from '../../../blocks/saga/saga.ts'
 import { assert } from '../../../foundation/assert.ts'
+import { internal } from '../../../foundation/internal.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { NotFound } from '../definition.ts'
 import {
@@ -229,7 +230,7 @@ export const sagaRoutes: readonly Route[] = [
     response: sagaPage,
     async handle({ dure, query, call }) {
       const { items: only, next } = await takePage(
-        sagaNames(dure.store, call, query.cursor),
+        sagaNames(dure[internal].context.store, call, query.cursor),
         query.limit,
         String,
       )
@@ -242,7 +243,7 @@ export const sagaRoutes: readonly Route[] = [
         items.push({
           name,
           ...snakeCased(open.get(name) ?? NO_RUNS),
-          paused: await isSagaPaused(dure.store, name, call),
+          paused: await isSagaPaused(dure[internal].context.store, name, call),
           failed,
           has_more_failed: await forgetsWithin(context, name, RECENT_MS, call),
           ...(await countUnexpected(dure, name, failed, call)),
@@ -331,7 +332,7 @@ export const sagaRoutes: readonly Route[] = [
         run = await read()
       }
       if (run === undefined) throw unknownRun(saga, id)
-      const pauseOf = await readPauses(dure.store, saga, call)
+      const pauseOf = await readPauses(dure[internal].context.store, saga, call)
       return {
         ...snakeCased(run),
         paused_by: await pauseOf(run),

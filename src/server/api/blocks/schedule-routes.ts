@@ -3,7 +3,9 @@ import type { Dure } from '../../../app/dure.ts'
 import { queueNames } from '../../../blocks/queue/inspect.ts'
 import { inspectSchedule, scheduleNames } from '../../../blocks/schedule/inspect.ts'
 import type { StoredSchedule } from '../../../blocks/schedule/stored/stored-schedules.ts'
+import { internal } from '../../../foundation/internal.ts'
 import { WIDE_NAME_PATTERN } from '../../../foundation/resource-name.ts'
+import { withoutUndefined } from '../../../foundation/without-undefined.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import { NotFound } from '../definition.ts'
 import { changed, durationMs, errorDetails, identifier, pageOf, pageQuery, queueParams } from '../schemas.ts'
@@ -148,7 +150,7 @@ async function readPage(
   },
 ): Promise<SchedulePage> {
   const { items, next } = await takePage(
-    dure.queue(queue).schedules.list({ ...options, limit: options.limit + 1 }),
+    dure.queue(queue).schedules.list(withoutUndefined({ ...options, limit: options.limit + 1 })),
     options.limit,
     ({ id }) => id,
   )
@@ -174,7 +176,7 @@ async function readDetails(
  */
 async function* queuesFrom(dure: Dure, first: string | undefined, call: CallOptions): AsyncGenerator<string> {
   if (first !== undefined) yield first
-  yield* queueNames(dure.store, call, first)
+  yield* queueNames(dure[internal].context.store, call, first)
 }
 
 const pauseRoute = (action: 'pause' | 'resume', summary: string): Route =>

@@ -131,7 +131,7 @@ export const topicWithKey = (dure: Dure, name: string, key: string | undefined):
  * would go to Dure's own store, and never reach the topic's consumers.
  */
 async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
-  if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
+  if (!(await isInExternalLog(dure[internal].context.store, dure[internal].log, topic, call))) return
   throw new DureError(
     'unsupported',
     `the events of topic ${topic} are in Kafka, which this server is not connected to: use Kafka directly, dure dashboard --kafka, or the API of an application that was opened with "events"`,
@@ -141,7 +141,7 @@ async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions)
 /** Throws unless this server may publish to the topic. Only the store knows whether it belongs to an event store. */
 export async function checkPublishable(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   await refuseExternalTopic(dure, topic, call)
-  await refuseIfEventStore(dure.store, dure[internal].log, topic, call)
+  await refuseIfEventStore(dure[internal].context.store, dure[internal].log, topic, call)
 }
 
 /**
@@ -179,9 +179,9 @@ async function summaryOf(
   name: string,
   call: CallOptions,
 ): Promise<TopicSummary> {
-  const log = await logOf(dure.store, dure[internal].log, name, call)
+  const log = await logOf(dure[internal].context.store, dure[internal].log, name, call)
   const [{ events, groups }, isExternal] = await Promise.all([
-    inspectTopic(dure.store, log, name, call),
+    inspectTopic(dure[internal].context.store, log, name, call),
     isInExternalLog(overview.store, log, name, call),
   ])
   return {
@@ -211,7 +211,10 @@ export const topicRoutes: readonly Route[] = [
     async handle({ dure, overview, query: { cursor, limit }, call }) {
       const items: TopicSummary[] = []
       let groups = 0
-      for (const name of await topicNames(dure.store, call, { after: cursor, limit: limit + 1 })) {
+      for (const name of await topicNames(dure[internal].context.store, call, {
+        after: cursor,
+        limit: limit + 1,
+      })) {
         if (items.length === limit || groups >= PAGE_GROUPS_MAX) return { items, next: items.at(-1)!.name }
         items.push(await summaryOf({ dure, overview }, name, call))
         groups += items.at(-1)!.groups.length
@@ -281,7 +284,7 @@ export const topicRoutes: readonly Route[] = [
     problems: [410],
     async handle({ dure, overview, params: { topic }, query: { cursor, key, limit }, call }) {
       await refuseExternalTopic(overview, topic, call)
-      const log = await logOf(dure.store, dure[internal].log, topic, call)
+      const log = await logOf(dure[internal].context.store, dure[internal].log, topic, call)
       const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, ...call })
       return { items: items.map(snakeCased), next: next ?? null }
     },
@@ -312,7 +315,7 @@ export const topicRoutes: readonly Route[] = [
     }),
     problems: [404],
     async handle({ dure, overview, params: { topic, group }, body: { to, dry_run: dryRun }, call }) {
-      if (!(await hasGroup(dure.store, { topic, group }, call)))
+      if (!(await hasGroup(dure[internal].context.store, { topic, group }, call)))
         throw new NotFound(`the topic ${topic} has no consumer group ${group}`)
       await refuseExternalTopic(overview, topic, call)
       const { signal, timeoutMs } = call
@@ -334,7 +337,11 @@ export const topicRoutes: readonly Route[] = [
     }),
     response: deadEventPage,
     async handle({ dure, params, query: { cursor, limit }, call }) {
-      const page = await readDeadEventPage(dure.store, params, { after: cursor, limit, ...call })
+      const page = await readDeadEventPage(dure[internal].context.store, params, {
+        after: cursor,
+        limit,
+        ...call,
+      })
       const items = page.items.map(({ replay: _replay, discard: _discard, ...letter }) => ({
         ...snakeCased(letter),
         runs: letter.runs,
@@ -356,7 +363,7 @@ export const topicRoutes: readonly Route[] = [
     }),
     response: changed,
     async handle({ dure, params, body, call }) {
-      const letter = await readDeadEvent(dure.store, params, params.position, call)
+      const letter = await readDeadEvent(dure[internal].context.store, params, params.position, call)
       return { changed: (await letter?.replay({ ...call, data: body.data })) ?? false }
     },
   }),
@@ -370,7 +377,7 @@ export const topicRoutes: readonly Route[] = [
     params: deadLetterParams,
     response: changed,
     async handle({ dure, params, call }) {
-      const letter = await readDeadEvent(dure.store, params, params.position, call)
+      const letter = await readDeadEvent(dure[internal].context.store, params, params.position, call)
       return { changed: (await letter?.discard(call)) ?? false }
     },
   }),

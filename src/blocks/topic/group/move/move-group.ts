@@ -85,10 +85,6 @@ export async function moveGroup(
 function checkMoveOptions(options: MoveOptions): void {
   checkNames('the options of topic.move', options, names)
   const { to, dryRun = false, signal, timeoutMs } = options
-  // An ignored option could be a limit or a dry run by another name.
-  for (const [name, value] of Object.entries(options))
-    if (value !== undefined && !Object.hasOwn(names, name))
-      refuseArgument(`topic.move has no option "${name}", so nothing was moved`, 'remove it')
   validateCallOptions({ signal, timeoutMs })
   if (
     typeof to === 'number'

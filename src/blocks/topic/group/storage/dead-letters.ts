@@ -93,7 +93,9 @@ export async function toDeadEvent<Data>(
     ...forwardableHeaders(event),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
-    async replay({ data: replacement, ...options } = {}) {
+    async replay(given = {}) {
+      checkOptions('deadEvent.replay', given, { data: true, ...callNames })
+      const { data: replacement, ...options } = given
       if (corruption !== undefined) throw corruption
       const replayed =
         replacement === undefined

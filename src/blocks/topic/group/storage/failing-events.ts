@@ -8,6 +8,7 @@ import type {
   ReadOptions,
   StoredRow,
 } from '../../../../ports/key-value/key-value-store.ts'
+import { checkCallOptions } from '../../../../ports/key-value/validation.ts'
 import { hasCode } from '../../../core/classify-error.ts'
 import { decodeFailedEvent, type FailedEvent, type RequestedAction } from './failed-events.ts'
 import { type GroupRows, offsetId } from './group-rows.ts'
@@ -100,10 +101,14 @@ export async function* failingEvents(
     const failed = failedEventIn(row)
     const state = stateOf(failed)
     if (failed === undefined || state === undefined) continue
+    const request = (action: RequestedAction) => async (call?: CallOptions) => {
+      checkCallOptions('a failing event', call)
+      return requestAction(store, rows, failed, action, call)
+    }
     yield {
       ...state,
-      retry: (call) => requestAction(store, rows, failed, 'retry', call),
-      deadLetter: (call) => requestAction(store, rows, failed, 'dead-letter', call),
+      retry: request('retry'),
+      deadLetter: request('dead-letter'),
     }
   }
 }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { checkOptions, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { described } from '../../../../foundation/text/described.ts'
 import type { KeyValueStore } from '../../../../ports/key-value/key-value-store.ts'
@@ -29,7 +29,12 @@ export interface BackupResult extends Omit<BackupContents, 'missing'> {
 }
 
 const TIMEOUT_MS = 5_000
-const names: Names<BackupOptions> = { force: true, passphrase: true, timeoutMs: true, signal: true }
+const names: Names<BackupOptions> = {
+  force: 'boolean',
+  passphrase: 'string',
+  timeoutMs: 'number',
+  signal: 'object',
+}
 
 const advice: Readonly<Record<string, string>> = {
   remote: 'run dure backup FILE --http HOST:PORT, or request GET /v1/backup from a node',
@@ -73,13 +78,13 @@ export function writeBackupOf(
 }
 
 function checkArguments(path: string, options: BackupOptions): void {
+  checkOptions('dure.backup', options, names)
   if (typeof path !== 'string' || path === '') {
     refuseArgument(
       `the path of the backup is ${described(path)}`,
       "name a file, for example './snapshot.dure'",
     )
   }
-  checkNames('the options of backup', options, names)
   const { force, passphrase, timeoutMs, signal } = options
   validateCallOptions({
     ...(timeoutMs !== undefined && { timeoutMs }),

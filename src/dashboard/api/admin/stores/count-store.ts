@@ -23,8 +23,10 @@ export async function countStore(dure: Dure): Promise<StoreCounts> {
       counts.sagas_open += due + running + waiting + stuck
       counts.sagas_stuck += stuck
     }
-    for (const topic of await topicNames(dure.store, call)) {
-      for (const { events, deadLetters } of (await inspectTopic(dure.store, log, topic, call)).groups) {
+    for (const topic of await topicNames(dure[internal].context.store, call)) {
+      for (const { events, deadLetters } of (
+        await inspectTopic(dure[internal].context.store, log, topic, call)
+      ).groups) {
         counts.events_behind += events
         counts.dead_letters += deadLetters
       }

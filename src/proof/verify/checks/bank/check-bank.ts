@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -61,6 +62,12 @@ interface Balances {
  * are compared as strings, because JSON reads the account 0 back as `"0"`.
  */
 export function checkBank(history: RecordedHistory, options: BankOptions = {}): BankResult {
+  checkOptions('checkBank', options, {
+    total: 'number',
+    accounts: 'object',
+    negativeBalances: 'boolean',
+    anomaliesMax: 'number',
+  })
   const operations = operationsOf(history, ['read', 'transfer'])
   const accounts = options.accounts === undefined ? undefined : new Set(options.accounts.map(String))
   const all: Balances[] = []

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -51,6 +52,11 @@ export function checkCausalRegister(
   history: RecordedHistory,
   options: CausalRegisterOptions = {},
 ): CausalRegisterResult {
+  checkOptions('checkCausalRegister', options, {
+    initial: 'number',
+    nilRead: 'string',
+    anomaliesMax: 'number',
+  })
   const operations = operationsOf(history, ['read-init', 'read', 'write'])
   const names = ['stale-read', 'failed-write-read', 'unwritten-value'] as const
   const anomalies = new AnomalyList(names, options)

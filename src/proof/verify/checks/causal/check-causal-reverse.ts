@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -36,6 +37,7 @@ export function checkCausalReverse(
   history: RecordedHistory,
   options: CheckOptions = {},
 ): CausalReverseResult {
+  checkOptions('checkCausalReverse', options, { anomaliesMax: 'number' })
   const operations = operationsOf(history, ['write', 'read'])
   const anomalies = new AnomalyList(['causal-reverse', 'failed-write-read', 'unwritten-value'], options)
   const index = new ElementIndex()

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import type { RecordedOperation } from '../../history/recorded-operation.ts'
@@ -45,6 +46,7 @@ interface Added {
  * count.
  */
 export function checkCounter(history: RecordedHistory, options: CounterOptions = {}): CounterResult {
+  checkOptions('checkCounter', options, { initial: 'number', anomaliesMax: 'number' })
   const operations = operationsOf(history, ['add', 'read'])
   const anomalies = new AnomalyList(['read-out-of-bounds'], options)
   const initial: Integer = options.initial ?? 0

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import { formatValue } from '../../history/value/format-value.ts'
@@ -54,6 +55,11 @@ export interface LogStatistics {
  * at any time, so only a client that assigns its own partitions must poll without gaps.
  */
 export function checkLog(history: RecordedHistory, options: LogOptions = {}): LogResult {
+  checkOptions('checkLog', options, {
+    finalPolls: 'boolean',
+    fromBeginning: 'boolean',
+    anomaliesMax: 'number',
+  })
   const operations = readLogOperations(history)
   const anomalies: LogAnomalies = new AnomalyList(logAnomalies, options)
   const logs = buildLogs(operations)

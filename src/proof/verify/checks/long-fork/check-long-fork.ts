@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -58,6 +59,7 @@ interface Group {
  * Snapshot isolation forbids this; parallel snapshot isolation does not. Each key is written once.
  */
 export function checkLongFork(history: RecordedHistory, options: LongForkOptions = {}): LongForkResult {
+  checkOptions('checkLongFork', options, { groupSize: 'number', anomaliesMax: 'number' })
   const operations = operationsOf(history, ['txn', 'read', 'write'])
   const anomalies = new AnomalyList(['long-fork', 'unwritten-value'], options)
   const written = new Map<

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import type { RecordedOperation } from '../../history/recorded-operation.ts'
@@ -54,6 +55,7 @@ export function checkFencedMutualExclusion(
   history: RecordedHistory,
   options: FencedMutualExclusionOptions = {},
 ): FencedMutualExclusionResult {
+  checkOptions('checkFencedMutualExclusion', options, { overlap: 'string', anomaliesMax: 'number' })
   const operations = operationsOf(history, ['acquire', 'use', 'release'])
   const anomalies = new AnomalyList<Name>(
     ['stale-token-accepted', 'duplicate-token', 'token-not-growing', 'ungranted-token', 'overlapping-holds'],

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -37,6 +38,7 @@ interface Inserts {
  * If two commit, each one's read missed the other's insert. That is a cycle of anti-dependencies (Adya's G2).
  */
 export function checkPredicateG2(history: RecordedHistory, options: CheckOptions = {}): PredicateG2Result {
+  checkOptions('checkPredicateG2', options, { anomaliesMax: 'number' })
   const operations = operationsOf(history, ['insert'])
   const anomalies = new AnomalyList(['G2-predicate'], options)
   const keys = new Map<ElementKey, Inserts>()

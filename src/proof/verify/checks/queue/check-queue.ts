@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import { formatValue } from '../../history/value/format-value.ts'
@@ -30,6 +31,7 @@ export interface QueueStatistics {
  * Order is not checked, nor are elements that stay in the queue; see `checkTotalQueue`.
  */
 export function checkQueue(history: RecordedHistory, options: CheckOptions = {}): QueueResult {
+  checkOptions('checkQueue', options, { anomaliesMax: 'number' })
   const queue = readQueue(history)
   const anomalies = new AnomalyList(['duplicate-dequeue', 'failed-element', 'unexpected-element'], options)
   let [enqueued, dequeued] = [0, 0]

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import { formatValue } from '../../history/value/format-value.ts'
@@ -48,6 +49,11 @@ export interface TotalQueueStatistics {
  * ```
  */
 export function checkTotalQueue(history: RecordedHistory, options: TotalQueueOptions = {}): TotalQueueResult {
+  checkOptions('checkTotalQueue', options, {
+    drained: 'boolean',
+    unansweredTake: 'boolean',
+    anomaliesMax: 'number',
+  })
   const queue = readQueue(history)
   const names = ['lost-element', 'duplicate-dequeue', 'failed-element', 'unexpected-element'] as const
   const anomalies = new AnomalyList(names, options)

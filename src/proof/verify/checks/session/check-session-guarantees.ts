@@ -1,4 +1,5 @@
 import { assert } from '../../../../foundation/assert.ts'
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -75,6 +76,12 @@ export function checkSessionGuarantees(
   history: RecordedHistory,
   options: SessionGuaranteesOptions = {},
 ): SessionGuaranteesResult {
+  checkOptions('checkSessionGuarantees', options, {
+    guarantees: 'object',
+    initial: true,
+    nilRead: 'string',
+    anomaliesMax: 'number',
+  })
   const guarantees = new Set(options.guarantees ?? sessionGuarantees)
   const sets = guaranteeSets(guarantees)
   const names = [...sets.map(nameOf), 'failed-write-read', 'unwritten-value']

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -94,6 +95,7 @@ interface Life {
  * last one must contain the element, or it is lost. If only earlier ones miss it, those reads are stale.
  */
 export function checkSetFull(history: RecordedHistory, options: SetFullOptions = {}): SetFullResult {
+  checkOptions('checkSetFull', options, { linearizable: 'boolean', anomaliesMax: 'number' })
   const operations = operationsOf(history, ['add', 'read'])
   const added = addedElements(operations)
   const reads = operations.filter(({ f, outcome }) => f === 'read' && outcome === 'ok')

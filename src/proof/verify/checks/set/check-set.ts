@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import type { RecordedOperation } from '../../history/recorded-operation.ts'
@@ -43,6 +44,7 @@ export interface SetStatistics {
  * acknowledged before it was called, and nothing that was never added.
  */
 export function checkSet(history: RecordedHistory, options: CheckOptions = {}): SetResult {
+  checkOptions('checkSet', options, { anomaliesMax: 'number' })
   const operations = operationsOf(history, ['add', 'read'])
   const elements = addedElements(operations)
   const read = lastRead(operations)

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { counted } from '../../../../foundation/text/counted.ts'
 import type { HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
@@ -29,6 +30,7 @@ export interface UniqueIdsStatistics {
  * ```
  */
 export function checkUniqueIds(history: RecordedHistory, options: CheckOptions = {}): UniqueIdsResult {
+  checkOptions('checkUniqueIds', options, { anomaliesMax: 'number' })
   const operations = operationsOf(history, ['generate'])
   const anomalies = new AnomalyList(['duplicate-id'], options)
   const firstOf = new Map<ElementKey, number>()

@@ -1,3 +1,4 @@
+import { checkOptions } from '../../../../foundation/check-names.ts'
 import { HistoryError } from '../../history/history-error.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import { readTransactions, type Transaction } from '../../history/transaction.ts'
@@ -22,6 +23,7 @@ export function isolationHistoryOf(
   recorded: RecordedHistory | readonly Transaction[],
   options: IsolationHistoryOptions = {},
 ): IsolationHistory {
+  checkOptions('isolationHistoryOf', options, { initialValue: true })
   if (!('events' in recorded)) return historyOfTransactions(recorded, options)
   const initialValue = recorded.origin === 'isolation' ? 0 : null
   return withLineNumbers(recorded, () =>

@@ -134,8 +134,8 @@ const names: Names<ReplicatedMariadbOptions> = {
   kind: true,
   primary: 'give the address of the primary, for example "mariadb://app@127.0.0.1/shop"',
   replicas: true,
-  pool: true,
-  lagMs: true,
-  waitMs: true,
+  pool: 'object',
+  lagMs: 'number',
+  waitMs: 'number',
   mysql2: true,
 }

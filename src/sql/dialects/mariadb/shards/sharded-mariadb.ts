@@ -327,8 +327,8 @@ const names: Names<ShardedMariadbOptions> = {
   kind: true,
   shards: "give each shard a name: { a: 'mariadb://…', b: 'mariadb://…' }",
   name: true,
-  pool: true,
-  lagMs: true,
-  waitMs: true,
+  pool: 'object',
+  lagMs: 'number',
+  waitMs: 'number',
   mysql2: true,
 }

@@ -109,8 +109,8 @@ export class ReplicatedDatabase implements AsyncDisposable {
 const names: Names<ReplicatedDatabaseOptions> = {
   primary: 'give the address of the primary, for example "postgres://app@127.0.0.1/shop"',
   replicas: true,
-  pool: true,
-  lagMs: true,
-  waitMs: true,
-  pg: true,
+  pool: 'object',
+  lagMs: 'number',
+  waitMs: 'number',
+  pg: 'object',
 }

@@ -334,10 +334,10 @@ export class ShardedDatabase implements AsyncDisposable {
 const names: Names<ShardedDatabaseOptions> = {
   shards: "give each shard a name: { a: 'postgres://…', b: 'postgres://…' }",
   name: true,
-  pool: true,
-  lagMs: true,
-  waitMs: true,
-  pg: true,
+  pool: 'object',
+  lagMs: 'number',
+  waitMs: 'number',
+  pg: 'object',
 }
 
 /**
