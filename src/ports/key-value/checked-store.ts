@@ -50,23 +50,31 @@ const parameters: Readonly<Record<string, Parameter>> = {
  * blocks forward their own options to them.
  */
 export function checkedStore(store: KeyValueStore): KeyValueStore {
+  const methods = new WeakMap<Method, Method>()
   return new Proxy(store, {
     get(_, name) {
       if (name === internal) return store
       const member = Reflect.get(store, name)
       if (typeof member !== 'function' || name === 'constructor') return member
-      if (!Object.hasOwn(parameters, name)) return member.bind(store)
-      return (...args: unknown[]) => {
-        try {
-          checkArguments(name as string, args)
-        } catch (error) {
-          return failAs(name as string, error)
-        }
-        return member.apply(store, args)
-      }
+      return methods.getOrInsertComputed(member, () => checkedMethod(store, String(name), member))
     },
   })
 }
+
+type Method = (...args: unknown[]) => unknown
+
+/** A proxy keeps the properties of the method, such as those of a test's spy. */
+const checkedMethod = (store: KeyValueStore, name: string, method: Method): Method =>
+  new Proxy(method, {
+    apply(_, __, args) {
+      try {
+        if (Object.hasOwn(parameters, name)) checkArguments(name, args)
+      } catch (error) {
+        return failAs(name, error)
+      }
+      return method.apply(store, args)
+    },
+  })
 
 /** Returns the engine's own store, if `store` is that of a `Dure`. */
 export const uncheckedStore = (store: KeyValueStore): KeyValueStore => Reflect.get(store, internal) ?? store
