@@ -283,7 +283,7 @@ describe('a world', () => {
 })
 
 test.for<[unknown, string]>([
-  [{ seeds: '100' }, 'seeds is "100"'],
+  [{ seeds: '100' }, 'seeds is a string'],
   [{ seeds: Number.NaN }, 'seeds is NaN'],
   [{ faults: 'swam' }, "use 'none', 'swarm' or a plan"],
   [{ durationms: 5 }, 'did you mean "durationMs"?'],
