@@ -48,11 +48,9 @@ import {
   type LostPartition,
   type RecoverOptions,
   recoverKeyspace,
-  recoverNames,
 } from '../cluster/client/partitions/recover-keyspace.ts'
 import { type KeyspaceSplit, splitAndWait } from '../cluster/client/partitions/split-keyspace.ts'
 import type { BackupOptions, BackupResult } from '../cluster/node/backup/file/backup-store.ts'
-import { checkOptions } from '../foundation/check-names.ts'
 import { internal } from '../foundation/internal.ts'
 import type { Logger } from '../foundation/logger.ts'
 import type { EventLog } from '../ports/event-log/event-log.ts'
@@ -61,7 +59,7 @@ import type { Cursor } from '../ports/key-value/cursor.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../ports/key-value/lease.ts'
 import { OwnWrites, type ReadSession } from '../ports/key-value/read-session.ts'
-import { checkCallOptions, validateCallOptions } from '../ports/key-value/validation.ts'
+import { checkCallOptions } from '../ports/key-value/validation.ts'
 import type { JoinableDatabase } from '../ports/sql/sql-database.ts'
 import type { KeyspaceCut } from '../protocols/partitions/split-partition.ts'
 import { nodeTime } from '../runtime/node/node-time.ts'
@@ -212,8 +210,6 @@ export class Dure implements AsyncDisposable {
    * outcome `unknown`, the recovery may continue in the background.
    */
   async recoverKeyspace(name: string, options?: RecoverOptions): Promise<readonly LostPartition[]> {
-    checkOptions('dure.recoverKeyspace', options, recoverNames)
-    validateCallOptions(options)
     return recoverKeyspace(this.#context, name, options)
   }
 

@@ -199,7 +199,7 @@ test.each([
   [undefined, 'needs an authorize function'],
   [{ authorize: true }, 'needs an authorize function'],
   [{ authorize: allow, readonly: true }, 'did you mean "readOnly"?'],
-  [{ authorize: allow, readOnly: 'false' }, 'true or false'],
+  [{ authorize: allow, readOnly: 'false' }, 'pass a boolean'],
   [{ authorize: allow, origins: ['admin.example'] }, 'needs origins'],
 ])('mounting with %j is refused', (options, message) => {
   for (const adminApp of [forHono, forExpress, forFastify] as ((dure: Dure, options: never) => unknown)[])
