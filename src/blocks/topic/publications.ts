@@ -1,17 +1,19 @@
 import { DureError } from '../../foundation/errors.ts'
-import type { EventLog, NewEvent } from '../../ports/event-log/event-log.ts'
+import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import { headerBytes } from '../../ports/event-log/headers.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 import type { StagedCommit } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { Changes, ReadKey, WriteSet } from '../transaction/participant.ts'
 import { publishedMarker } from './stored-log/stored-event-log.ts'
+import { checkLocation, type Located } from './topic-location.ts'
 
 /** Maximum size of one append. A transaction that publishes more uses several appends in its commit. */
 const BYTES_MAX = 512 << 10
 
 /** The events of one topic that a transaction publishes. */
 interface Publication {
+  readonly context: Located
   readonly operation: (events: readonly NewEvent[]) => Operation
   readonly events: Promise<NewEvent>[]
   /** For each idempotency key, the index of its first event. */
@@ -32,11 +34,12 @@ export class Publications implements WriteSet {
    * already published an event with the same idempotency key.
    */
   add(
-    { operation }: EventLog,
+    context: Located,
     name: string,
     createEvent: () => Promise<NewEvent>,
     idempotencyKey: string | undefined,
   ): void {
+    const { operation } = context.log
     if (operation === undefined) {
       throw new DureError(
         'invalid',
@@ -49,6 +52,7 @@ export class Publications implements WriteSet {
     // throws first.
     event.catch(() => undefined)
     const topic: Publication = this.#topics.get(name) ?? {
+      context,
       operation: (events) => operation(name, events),
       events: [],
       keys: new Map(),
@@ -64,8 +68,9 @@ export class Publications implements WriteSet {
    */
   async toStaged(): Promise<readonly StagedCommit[]> {
     const commits: StagedCommit[] = []
-    for (const [name, { operation, keys, events: pending }] of this.#topics) {
+    for (const [name, { context, operation, keys, events: pending }] of this.#topics) {
       const events = await Promise.all(pending)
+      await checkLocation(context, name, this.#read)
       let next = 0
       const appendUpTo = (end: number): void => {
         if (end === next) return
@@ -91,6 +96,7 @@ export class Publications implements WriteSet {
   async addTo({ operations, comparisons }: Changes): Promise<void> {
     for (const [name, topic] of this.#topics) {
       const events = await Promise.all(topic.events)
+      await checkLocation(topic.context, name, this.#read)
       const markers = await Promise.all(
         [...topic.keys].map(async ([idempotencyKey, index]) => {
           const marker = publishedMarker(name, idempotencyKey, events[index]!)

@@ -2,8 +2,9 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { hasCode } from '../core/classify-error.ts'
+import { hasCode, isTransient } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
+import type { ReadKey } from '../transaction/participant.ts'
 import { isEventStore } from './event-store-topic.ts'
 import { TopicReplacedError } from './group/move/reports.ts'
 import { GroupRows } from './group/storage/group-rows.ts'
@@ -13,54 +14,59 @@ import type { TopicContext } from './topic-context.ts'
 // Each process decides with its `events` option whether topics are in the store or in an external log. These checks
 // detect processes that disagree, and offsets that belong to another log.
 
-type Located = Pick<TopicContext, 'store' | 'log' | 'runtime'>
+export type Located = Pick<TopicContext, 'store' | 'log' | 'runtime'>
 
 const RECHECK_MS = 60_000
+/** How long a transaction waits for a read on another connection. */
+const OTHER_CONNECTION_MS = 1_000
 const TOPICS_MAX = 10_000
 const OPEN_WITH_EVENTS = 'pass "events" to open, as the other processes do'
 
 /** Marks a topic as external. It is the row of the empty idempotency key, which is unused and open to publishers. */
 export const externalMarkerKey = (topic: string): Uint8Array => utf8(`+published\0${topic}\0`)
 
-/** For each topic, its first check while that runs, and then the time at which the next one is due. */
-const checksByLog = new WeakMap<EventLog, Map<string, Promise<void> | number>>()
+/** For each topic that has passed its check, the time at which the next one is due. */
+const dueAtMsByLog = new WeakMap<EventLog, Map<string, number>>()
 
 /**
  * Marks the topic if this process has an external log, and otherwise refuses a topic that is marked. Returns a promise
  * if the caller must wait for the result. Once a check has passed, the next runs in the background a minute later.
+ *
+ * A transaction passes its own `read`, because it may hold the last connection of a pooler. That is only the second
+ * choice, because serializable transactions that read the store abort each other.
  */
-export function checkLocation(context: Located, topic: string): Promise<void> | undefined {
+export function checkLocation(context: Located, topic: string, read?: ReadKey): Promise<void> | undefined {
   const { store, log, runtime } = context
-  const checks = checksByLog.getOrInsertComputed(log, () => new Map())
-  const known = checks.get(topic)
-  if (known instanceof Promise) return known
+  const dueAtMs = dueAtMsByLog.getOrInsertComputed(log, () => new Map())
   const nowMs = runtime.clock.monotonicMs()
-  if (known !== undefined && nowMs < known) return undefined
-  if (checks.size >= TOPICS_MAX) checks.clear()
-  checks.set(topic, nowMs + RECHECK_MS)
-  if (!(log instanceof StoredEventLog)) {
-    // Kafka must not depend on the store, and a consumer's role does not cover the marker. A later call repeats this.
-    store.put(externalMarkerKey(topic), utf8('')).catch(() => undefined)
-    return undefined
+  if (nowMs < (dueAtMs.get(topic) ?? nowMs)) return undefined
+  const postpone = (): void => {
+    if (dueAtMs.size >= TOPICS_MAX) dueAtMs.clear()
+    dueAtMs.set(topic, runtime.clock.monotonicMs() + RECHECK_MS)
   }
-  if (known !== undefined) {
-    refuseIfMarked(store, topic).catch((error: unknown) => hasCode(error, 'invalid') && checks.delete(topic))
-    return undefined
-  }
-  const first = refuseIfMarked(store, topic).then(
-    () => void checks.set(topic, runtime.clock.monotonicMs() + RECHECK_MS),
-    (error: unknown) => {
-      checks.delete(topic)
-      throw error
-    },
-  )
-  checks.set(topic, first)
-  return first
+  const get: ReadKey = (key) => store.get(key)
+  const isStored = log instanceof StoredEventLog
+  if (isStored && !dueAtMs.has(topic))
+    return refuseIfMarked(read === undefined ? get : outsideOr(read, store), topic).then(postpone)
+  postpone()
+  // Kafka must not depend on the store, and a consumer's role does not cover the marker. A later call repeats this.
+  if (!isStored) store.put(externalMarkerKey(topic), utf8('')).catch(() => undefined)
+  else
+    refuseIfMarked(get, topic).catch((error: unknown) => hasCode(error, 'invalid') && dueAtMs.delete(topic))
+  return undefined
 }
 
-async function refuseIfMarked(store: KeyValueStore, topic: string): Promise<void> {
+const outsideOr =
+  (read: ReadKey, store: KeyValueStore): ReadKey =>
+  (key) =>
+    store.get(key, { timeoutMs: OTHER_CONNECTION_MS }).catch((error: unknown) => {
+      if (!isTransient(error)) throw error
+      return read(key)
+    })
+
+async function refuseIfMarked(read: ReadKey, topic: string): Promise<void> {
   try {
-    if ((await store.get(externalMarkerKey(topic))).exists) refuseExternal(topic)
+    if ((await read(externalMarkerKey(topic))).exists) refuseExternal(topic)
   } catch (error) {
     // The role of a publisher covers the marker. Without it, the write decides.
     if (!hasCode(error, 'forbidden')) throw error
