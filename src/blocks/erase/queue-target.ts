@@ -1,12 +1,18 @@
 import { text } from '../../foundation/bytes.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { readPages } from '../core/rows/read-pages.ts'
+import { jobIdPrefix } from '../core/rows/saga-runs.ts'
 import { findAbortedHandler } from '../queue/aborted-handlers.ts'
 import { forgetKey } from '../queue/activity/record-activity.ts'
+import { decodeLetter } from '../queue/dead-letter/dead-letter-rows.ts'
 import { keyScopeOf } from '../queue/handle/key-handle.ts'
 import { jobHandleOf } from '../queue/inspect.ts'
-import { partRange } from '../queue/job-rows.ts'
+import { decodeOutcome } from '../queue/job-outcome.ts'
+import { partRange, rowKey } from '../queue/job-rows.ts'
 import { deleteEndedJobs, findOpenJobs } from '../queue/purge-jobs.ts'
 import { scheduledQueue } from '../queue/scheduled-queue.ts'
+import { sagaNames } from '../saga/inspect.ts'
+import { markErasedJobs } from '../saga/storage/erased-jobs.ts'
 import {
   deleteRows,
   readSchedules,
@@ -32,6 +38,7 @@ export function queueTarget(erasure: Erasure, queue: string): Target {
       if (isFirstRound) await deleteSchedules(erasure, queue)
       isFirstRound = false
       const open = [...(await findOpenJobs(ref, key, call)).keys()]
+      await markInFanOuts(erasure, queue, open)
       for (let at = 0; at < open.length; at += CANCELLATIONS_AT_ONCE) {
         const some = open.slice(at, at + CANCELLATIONS_AT_ONCE)
         await Promise.all(some.map((id) => jobHandleOf(context, queue, id).cancel(REASON, call)))
@@ -45,6 +52,7 @@ export function queueTarget(erasure: Erasure, queue: string): Target {
       if (isFinished) return undefined
       // A handler may have put a schedule after the first round.
       await deleteSchedules(erasure, queue)
+      await markInFanOuts(erasure, queue, await endedFanOutJobs(erasure, queue))
       const { jobs, busy } = await deleteEndedJobs(ref, { key }, call)
       counts.jobs += jobs
       await forgetKey(context, queue, key, call)
@@ -52,6 +60,32 @@ export function queueTarget(erasure: Erasure, queue: string): Target {
       return busy[0] && stillRuns(queue, busy[0])
     },
   }
+}
+
+const FAN_OUT_PREFIX = jobIdPrefix('')
+
+/** Keeps the runs of other keys from adding these jobs again. */
+async function markInFanOuts(
+  { context, call }: Erasure,
+  queue: string,
+  jobs: readonly string[],
+): Promise<void> {
+  const ids = jobs.filter((id) => id.startsWith(FAN_OUT_PREFIX))
+  if (ids.length === 0) return
+  for await (const saga of sagaNames(context.store, call))
+    await markErasedJobs(context.store, { saga, queue, ids }, call)
+}
+
+async function endedFanOutJobs({ context, key, call }: Erasure, queue: string): Promise<string[]> {
+  const ids = new Set<string>()
+  for (const part of ['dead', 'end'] as const)
+    for await (const row of context.store.range(prefixRange(rowKey(queue, part, FAN_OUT_PREFIX)), call)) {
+      const id = text(row.key).split('\0')[3]!
+      const group =
+        part === 'dead' ? decodeLetter(row).metadata.group : decodeOutcome(queue, id, row.value).job?.[3]
+      if (group === key) ids.add(id)
+    }
+  return [...ids]
 }
 
 const stillRuns = (queue: string, id: string): string =>

@@ -9,11 +9,13 @@ import { errorText } from '../core/error-text.ts'
 import { listSagas } from './inspect.ts'
 import type { RestartSagaOptions, RetrySagaOptions } from './saga-run.ts'
 import { checkRepeat, restartSaga, STEPS_IN_DOUBT_MAX, warnOfAssumptions } from './storage/restart-saga.ts'
-import { retrySaga } from './storage/retry-saga.ts'
+import { checkRetryRepeat, retrySaga } from './storage/retry-saga.ts'
 
 export interface RetrySagasOptions extends RetrySagaOptions, RestartSagaOptions {
   /** `stuck` retries the runs. `undone` restarts those that failed, but neither cancelled runs nor children. */
   readonly state: 'stuck' | 'undone'
+  /** For a restart, the steps that start afresh. With `from`, the confirmed steps that may run again. */
+  readonly repeat?: RestartSagaOptions['repeat']
   /** Selects only the runs with this key. */
   readonly key?: string | undefined
   /** Maximum number of runs to resume (default: all). */
@@ -46,9 +48,8 @@ export async function retryMany(
     refuseArgument('a compensated run has no steps to keep', 'leave out `from`')
   if (state === 'undone' && keepMessages)
     refuseArgument('a restart cannot keep messages', 'send them again after the restart')
-  checkRepeat(repeat)
-  if (state === 'stuck' && repeat !== undefined)
-    refuseArgument('only a restart can repeat single steps', 'use the state undone, or `from` for stuck runs')
+  if (state === 'stuck') checkRetryRepeat(from, repeat)
+  else checkRepeat(repeat)
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
     refuseArgument(`limit is ${described(limit)}`, 'use a positive integer')
   let count = 0
@@ -64,7 +65,7 @@ export async function retryMany(
   for await (const { id } of listSagas(context, saga, { state, key, ...call })) {
     try {
       const isResumed = await (state === 'stuck'
-        ? retrySaga(context, saga, id, { ...call, from, keepMessages, acceptChanges, isBulk: true })
+        ? retrySaga(context, saga, id, { ...call, from, keepMessages, repeat, acceptChanges, isBulk: true })
         : restart(id))
       if (isResumed && ++count === limit) break
     } catch (error) {
@@ -72,7 +73,7 @@ export async function retryMany(
       refusals.push(error)
     }
   }
-  if (count > 0) warnOfAssumptions(context, `saga ${saga}`, repeat, assumptions)
+  if (count > 0 && state === 'undone') warnOfAssumptions(context, `saga ${saga}`, repeat, assumptions)
   if (refusals.length === 0) return count
   const [cause] = refusals
   const message = `${count} of ${count + refusals.length} runs were retried; the first refusal was: ${errorText(cause)}`

@@ -58,6 +58,11 @@ export interface RetrySagaOptions extends CallOptions {
    */
   readonly keepMessages?: boolean | undefined
   /**
+   * Required if `from` repeats later steps or jobs that were confirmed and have no `undo`: `'all'`, or the names of those
+   * that may run again. A step of a child is `call/step`.
+   */
+  readonly repeat?: Repeat | undefined
+  /**
    * Lets changed code fail the run, end it or begin a new step before it is back where the run had stopped, and skip the
    * handled messages that its loops no longer list.
    */
@@ -278,18 +283,18 @@ export class SagaRun<Result = unknown> {
    *
    * Errors: `invalid` if the saga has not started the step `from`, or is stuck in its compensation. Without `from`, also
    * if the function ran steps because of the failure, as in a `catch` block. With `from`, also if the repeated steps have
-   * received messages, and `keepMessages` is not set.
+   * received messages, and `keepMessages` is not set, or have confirmed effects that `repeat` does not name.
    */
   async retry(options: RetrySagaOptions = {}): Promise<boolean> {
     checkOptions(
       'run.retry',
       options,
-      { from: 'string', keepMessages: true, acceptChanges: 'boolean', ...callNames },
+      { from: 'string', keepMessages: true, repeat: true, acceptChanges: 'boolean', ...callNames },
       withoutTx,
     )
-    const { from, keepMessages, acceptChanges } = options
+    const { from, keepMessages, repeat, acceptChanges } = options
     return this.#withCall(options, (call) =>
-      retrySaga(this.#context, this.#saga, this.id, { ...call, from, keepMessages, acceptChanges }),
+      retrySaga(this.#context, this.#saga, this.id, { ...call, from, keepMessages, repeat, acceptChanges }),
     )
   }
 

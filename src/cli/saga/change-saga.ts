@@ -10,18 +10,19 @@ import { printable } from '../../terminal/style.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
-import { chooseRepeat, type RepeatFlags } from './choose-repeat.ts'
+import { chooseRepeat, type RepeatFlags, repeatOf } from './choose-repeat.ts'
 import { withFlags } from './format-saga.ts'
 import { parseJsonFlag } from './parse-json-flag.ts'
 import { withRepairWarnings } from './repair-warnings.ts'
 import type { SagaName } from './saga-name.ts'
 
-type RetryOptions = GlobalOptions & {
-  readonly from?: string
-  readonly keepMessages?: boolean
-  readonly dropMessages?: boolean
-  readonly acceptChanges?: boolean
-}
+type RetryOptions = GlobalOptions &
+  RepeatFlags & {
+    readonly from?: string
+    readonly keepMessages?: boolean
+    readonly dropMessages?: boolean
+    readonly acceptChanges?: boolean
+  }
 
 const keepMessagesOf = ({ keepMessages, dropMessages }: RetryOptions): boolean | undefined =>
   dropMessages ? false : keepMessages
@@ -35,7 +36,7 @@ export function retrySaga(context: CommandContext, name: SagaName, options: Retr
     name,
     options,
     'retry',
-    (run, call) => run.retry({ ...call, from, keepMessages, acceptChanges }),
+    (run, call) => run.retry({ ...call, from, keepMessages, repeat: repeatOf(options), acceptChanges }),
     {
       yes: 'was resumed',
       no: 'is not stuck',
@@ -52,12 +53,11 @@ function rethrowWithFlags(error: unknown): never {
 export async function retryAll(
   context: CommandContext,
   name: string,
-  options: RetryOptions &
-    RepeatFlags & {
-      readonly state: 'stuck' | 'undone'
-      readonly key?: string
-      readonly limit?: number
-    },
+  options: RetryOptions & {
+    readonly state: 'stuck' | 'undone'
+    readonly key?: string
+    readonly limit?: number
+  },
 ): Promise<void> {
   const { state, key, from, acceptChanges, limit, timeoutMs, json } = options
   const keepMessages = keepMessagesOf(options)

@@ -19,7 +19,10 @@ export interface RepeatFlags {
   readonly ask?: boolean
 }
 
-/** Adds the flags that choose the steps of a restart. `--repeat` takes one name, because a name may contain any separator. */
+export const repeatOf = ({ repeat, repeatAll, repeatNone }: RepeatFlags): Repeat | undefined =>
+  repeatAll ? 'all' : repeatNone ? [] : repeat
+
+/** Adds the flags that name the steps to repeat. `--repeat` takes one name, because a name may contain any separator. */
 export const withRepeatFlags = (command: Command): Command =>
   command
     .addOption(
@@ -28,6 +31,10 @@ export const withRepeatFlags = (command: Command): Command =>
         .conflicts(['repeatAll', 'repeatNone']),
     )
     .addOption(new Option('--repeat-all', 'start every step afresh').conflicts('repeatNone'))
+
+/** A restart can also keep the steps that it does not repeat. */
+export const withRestartFlags = (command: Command): Command =>
+  withRepeatFlags(command)
     .option('--repeat-none', 'start only the compensated steps afresh')
     .addOption(
       new Option('--ask', 'list the uncompensated steps, and ask which start afresh').conflicts([
@@ -57,9 +64,8 @@ export async function chooseRepeat(
   options: RepeatFlags,
   question: Question | undefined,
 ): Promise<{ readonly repeat: Repeat | undefined } | undefined> {
-  const flagged = options.repeatAll ? 'all' : options.repeatNone ? [] : options.repeat
   // A terminal is no reason to ask: a script may have inherited it, and must not wait for an answer.
-  if (!options.ask || question === undefined) return { repeat: flagged }
+  if (!options.ask || question === undefined) return { repeat: repeatOf(options) }
   const doubts = await question.find()
   if (doubts.steps.length === 0) return { repeat: undefined }
   say(context, describeDoubts(context, question, doubts))

@@ -52,8 +52,8 @@ export const withFlags = (message: string): string =>
     .replace('keepMessages: true', '--keep-messages')
     .replace('keepMessages: false', '--drop-messages')
     .replace(
-      'use the state undone, or `from` for stuck runs',
-      '--repeat, --repeat-all and --repeat-none need --state undone; for stuck runs, use --from STEP',
+      'pass `repeat` only with `from`, or in a restart',
+      'the --repeat flags need --from STEP, or a restart',
     )
 
 export const shortened = (error = ''): string =>

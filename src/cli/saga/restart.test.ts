@@ -140,7 +140,7 @@ test('mistakes in the flags are explained', async () => {
     [[...RESTART, '--repeat', 'credit', '--repeat-none'], 'cannot be used with'],
     [[...RESTART, '--repeat-all', '--repeat-none'], 'cannot be used with'],
     [[...RESTART, '--repeat', ''], 'Give the name of a step'],
-    [['retry-all', 'order', '--repeat-all'], 'need --state undone'],
+    [['retry-all', 'order', '--repeat-all'], 'need --from STEP'],
     [[...RETRY_ALL, '--from', 'credit'], 'leave out --from'],
   ] as const)
     expect(await saga(args, { isTerminal: true })).toMatchObject({
@@ -150,4 +150,28 @@ test('mistakes in the flags are explained', async () => {
   expect((await saga([...RESTART, '--repeat', 'credt'])).stderr).toMatch(
     /^warning {2}--repeat names the step credt,/,
   )
+})
+
+test.for([
+  [
+    ['retry', 'order/a'],
+    ['--repeat', 'fee'],
+  ],
+  [['retry-all', 'order'], ['--repeat-all']],
+] as const)('%j with --from repeats a confirmed step only with %j', async ([command, flags]) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  let fees = 0
+  const order = dure.saga('order', async (steps) => {
+    await steps.step('quote', () => {})
+    await steps.step('fee', (step) => dure.transact((tx) => tx.confirm(step, { result: ++fees })))
+    await steps.step('ship', () => fees > 1 || Promise.reject(new Error('down')), { attempts: 1 })
+  })
+  await order.work()
+  await order.start(undefined, { id: 'a' })
+  await dure.advance(1_000)
+  const args = ['saga', ...command, '--from', 'quote']
+  expect((await commandOn(dure.store, args)).stderr).toMatch(/fee\s+\(confirmed\).*--repeat\s+STEP/s)
+  expect((await commandOn(dure.store, [...args, ...flags])).code).toBe(0)
+  await dure.advance(1_000)
+  expect(fees).toBe(2)
 })

@@ -7,7 +7,7 @@ import { duration } from '../parse/time-to-live.ts'
 import { purge } from '../purge.ts'
 import { addControlCommands } from '../queue/control-commands.ts'
 import { restartSaga, retryAll, retrySaga, skipStep, stopSaga, undoSaga } from './change-saga.ts'
-import { withRepeatFlags } from './choose-repeat.ts'
+import { withRepeatFlags, withRestartFlags } from './choose-repeat.ts'
 import { parseTopicNames, showChoreographies } from './choreographies.ts'
 import { listSagas } from './list-sagas.ts'
 import { sagaName } from './saga-name.ts'
@@ -65,7 +65,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
         .default(30_000, '30s'),
     )
     .action((name, message, _own, command) => askSaga(context, name, message, command.optsWithGlobals()))
-  saga
+  const retryCommand = saga
     .command('retry')
     .argument('<saga/id>', '', sagaName)
     .description('resume a stuck saga, or retry its failing step now')
@@ -74,6 +74,7 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .addOption(dropMessagesOption())
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .action((name, _own, command) => retrySaga(context, name, command.optsWithGlobals()))
+  withRepeatFlags(retryCommand)
   const retryAllCommand = saga
     .command('retry-all <saga>')
     .description('resume all stuck sagas of one name, or restart its failed ones')
@@ -89,8 +90,8 @@ export function addSagaCommands(program: Command, context: CommandContext): void
     .option('--accept-changes', 'let changed code rewrite what a run has already passed')
     .option('--limit <sagas>', 'maximum number of sagas', wholeNumber(1, 1_000_000_000))
     .action((name, _own, command) => retryAll(context, name, command.optsWithGlobals()))
-  withRepeatFlags(retryAllCommand)
-  withRepeatFlags(saga.command('restart'))
+  withRestartFlags(retryAllCommand)
+  withRestartFlags(saga.command('restart'))
     .argument('<saga/id>', '', sagaName)
     .description('start a compensated saga again, with the same input')
     .action((name, _own, command) => restartSaga(context, name, command.optsWithGlobals()))

@@ -39,7 +39,7 @@ async function stuckBatch({ start, retry }: Processes, count: number) {
   return { open, operator, parent, run, expectDone }
 }
 
-test('the call of retry reads no child, and the worker needs a few commits for each', () =>
+test('a retry that needs no check reads no child, and the worker needs a few commits for each', () =>
   inVirtualTime(async (processes) => {
     const count = 100
     const { operator, parent, run, expectDone } = await stuckBatch(processes, count)
@@ -50,7 +50,7 @@ test('the call of retry reads no child, and the worker needs a few commits for e
       commits++
       return commit(changes, options)
     }
-    await run.retry({ from: 'quote', keepMessages: true })
+    await run.retry({ from: 'quote', keepMessages: true, repeat: 'all' })
     expect(reads.calls).toBeLessThan(10)
     await expectDone()
     expect(commits).toBeLessThan(10 * count)

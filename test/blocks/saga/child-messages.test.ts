@@ -46,7 +46,7 @@ async function stuck({
   await dure.advance(HOUR)
   const retry = async (keepMessages: boolean, { isDown = false } = {}) => {
     world.isDown = isDown
-    expect(await run.retry({ from: 'quote', keepMessages })).toBe(true)
+    expect(await run.retry({ from: 'quote', keepMessages, repeat: ['approval'] })).toBe(true)
     await dure.advance(HOUR)
     return (await run.state())!
   }

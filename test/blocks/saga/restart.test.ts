@@ -53,7 +53,7 @@ test('a confirmed step stays kept through a generation that does not reach it', 
   const { start, credit, total } = await failing()
   let checks = 0
   const { restartTwice } = await start(async (steps) => {
-    await steps.step('check', () => ++checks !== 2 || fail('504'), { attempts: 1 })
+    await steps.step('check', () => ++checks !== 2 || fail('504'), { attempts: 1, undo() {} })
     await steps.step('points', (step) => credit(step))
   })
   await restartTwice()
@@ -209,13 +209,13 @@ test('a bulk restart warns once, and with repeat restarts the runs that it would
   expect([await total(), logged('restart-in-doubt')]).toMatchObject([600, [{ steps: ['pay'] }]])
 })
 
-test('repeat is refused unless it is all or a list of names, and for stuck runs', async () => {
+test('repeat is refused unless it is all or a list of names, and for a plain retry', async () => {
   const { saga, run } = await (await failing()).start(() => {})
   for (const repeat of ['pay', [1], true] as never[]) {
     await expect(run.restart({ repeat })).rejects.toThrow('an array of step names')
     await expect(saga.retryMany({ state: 'undone', repeat })).rejects.toThrow('an array of step names')
   }
-  await expect(saga.retryMany({ state: 'stuck', repeat: 'all' })).rejects.toThrow('only a restart')
+  await expect(saga.retryMany({ state: 'stuck', repeat: 'all' })).rejects.toThrow('only with `from`')
 })
 
 test('a bulk restart does not repeat confirmed jobs if the inputs of their step have changed', async () => {

@@ -172,7 +172,9 @@ class SagasApplication implements Application<Operation> {
     const hasStep = (await run.handle.state())?.steps.some(({ name }) => name === step)
     const from = hasStep && (await this.#isHeld(run)) ? step : undefined
     const line = this.#world.log(`${run.name} is retried from ${from ?? 'its failure'}`)
-    if (!(await this.#counted(run.handle.retry({ from, keepMessages: false }))) || from === undefined) return
+    const repeat = from === undefined ? undefined : 'all'
+    if (!(await this.#counted(run.handle.retry({ from, keepMessages: false, repeat }))) || from === undefined)
+      return
     run.repetitions.push(line)
     run.unsent.push(...run.messages)
   }

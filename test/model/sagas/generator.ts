@@ -148,10 +148,12 @@ export const operation = fc.oneof(
   variant(2, 'retry', {
     run: reference,
     // `saga-edits` draws `acceptChanges`, because the code of this model needs no consent. `saga-messages` draws
-    // `keepMessages`.
-    options: options<Omit<RetrySagaOptions, keyof CallOptions | 'acceptChanges' | 'keepMessages'>>({
-      from: ['0', '1', '0.1'],
-    }),
+    // `keepMessages`. The history expects `from` to repeat every later step, so `repeat` is always `all`.
+    options: options<Omit<RetrySagaOptions, keyof CallOptions | 'acceptChanges' | 'keepMessages' | 'repeat'>>(
+      {
+        from: ['0', '1', '0.1'],
+      },
+    ),
   }),
   variant(1, 'retry many', {
     run: reference,

@@ -1,9 +1,18 @@
 import { mayGainUndo } from '../attempt/compensation.ts'
+import type { Journal } from '../storage/journal.ts'
 import { hasLost, type PendingCall } from './call-frame.ts'
-import type { StepScheduler } from './step-scheduler.ts'
+import type { StepCalls } from './step-calls.ts'
+import type { StopPoint } from './stop-point.ts'
+
+interface Replay {
+  readonly calls: StepCalls
+  readonly journal: Journal
+  readonly stopPoint: StopPoint
+  readonly compensations: ReadonlyMap<string, unknown>
+}
 
 /** A pending call without a record in the run's past. A replay for compensations does not get past it. */
-export function stalledAt({ calls, journal, stopPoint }: StepScheduler): string | undefined {
+export function stalledAt({ calls, journal, stopPoint }: Replay): string | undefined {
   const isNew = ({ name, frame, position, isRace, isTurn }: PendingCall): boolean => {
     if (position === undefined || isRace || hasLost(frame.branch) || journal.steps.has(name)) return false
     // A loop also gets to a later turn by passing over a message that this code does not list.
@@ -13,5 +22,5 @@ export function stalledAt({ calls, journal, stopPoint }: StepScheduler): string 
 }
 
 /** A step that has no undo so far, and that the function has not called. A deploy may have given it one. */
-export const unseenStep = ({ journal, compensations }: StepScheduler): string | undefined =>
+export const unseenStep = ({ journal, compensations }: Replay): string | undefined =>
   [...journal.steps.keys()].find((name) => !compensations.has(name) && mayGainUndo(journal, name))

@@ -46,6 +46,8 @@ export async function resultsToUndo(
 function asResults(jobs: JobsRecord, ends: readonly JobEnd[]): unknown[] {
   const results = ends.map((end): unknown => {
     if (!('failed' in end)) return jobs.allSettled ? { status: 'fulfilled', value: end.result } : end.result
+    // An operator's retry has continued without an erased job.
+    if (!jobs.allSettled) return undefined
     const { code, message, details } = end.failed
     return {
       status: 'rejected',

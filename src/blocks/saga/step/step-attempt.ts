@@ -287,6 +287,7 @@ function afterReturn(attempt: Attempt, returned: Returned, confirmed: StepEnd | 
     endedAt: scheduler.nowMs(),
     keyUses: attempt.isFirst ? keys.uses : undefined,
     hasConfirmation: confirmed && true,
+    isOnce: attempt.options.attempts === 1 || undefined,
   })
   return 'failed' in end ? withKeyUsedAt(next, keys.usedAtMs()) : next
 }

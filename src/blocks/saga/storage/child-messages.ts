@@ -92,7 +92,7 @@ async function readTree(store: KeyValueStore, parent: Run, [step, record]: Call)
 }
 
 /** Returns the reason if the child's journal is not available, and undefined if the child never started. */
-async function readChild(
+export async function readChild(
   store: KeyValueStore,
   parent: Run,
   { child, end }: StepRecord,

@@ -83,6 +83,10 @@ const replayedKey = (fanOut: FanOutId, batch = ''): Uint8Array =>
 export const confirmedKey = (fanOut: FanOutId): Uint8Array =>
   rowKey(fanOut.saga, 'fan', fanOut.id, `b!${firstToken(fanOut)}`)
 
+/** Exists once a job of the step was erased, and for as long as `confirmedKey`. */
+export const erasedKey = (fanOut: FanOutId): Uint8Array =>
+  rowKey(fanOut.saga, 'fan', fanOut.id, `b#${firstToken(fanOut)}`)
+
 export const putConfirmed = (fanOut: FanOutId): Operation => ({
   kind: 'put',
   key: confirmedKey(fanOut),
@@ -153,7 +157,7 @@ export async function readState(
   return { state, row: { key, version: stored.version } }
 }
 
-/** Returns the outcomes so far, as a sparse array by index. Failures are stored only with `allSettled`. */
+/** Returns the outcomes so far, as a sparse array by index. Failures are stored only with `allSettled`, or for erased jobs. */
 export const storedOutcomes = (store: KeyValueStore, fanOut: FanOutId): Promise<JobEnd[]> =>
   outcomesIn(store, fanOut, outcomesRange(fanOut))
 

@@ -25,6 +25,7 @@ import {
   withRefused,
 } from './inbox.ts'
 import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
+import { hasKeptResults } from './kept-keys.ts'
 import { putRun } from './run-index.ts'
 import { enqueueSaga } from './saga-queues.ts'
 import {
@@ -94,7 +95,7 @@ export class Journal {
 
   /**
    * Reads the journal from the store, or from `cached` if the saga's state row has not changed since it was cached.
-   * Returns undefined if the saga was removed.
+   * Returns undefined if the saga was removed. It keeps stale steps that the caller has to check (`kept-results.ts`).
    */
   static async open(
     context: BlockContext,
@@ -117,7 +118,11 @@ export class Journal {
     journal.#noteStop(journal.inbox.stop ?? requestedStop(request!, `${saga}/${id}`, record))
     // A stop needs no steps, which may be malformed.
     if (journal.stopSignal.aborted) return journal
-    if (record.hasStaleSteps) await journal.#deleteStaleSteps()
+    if (record.hasStaleSteps && hasKeptResults(record.keptKeys)) {
+      await journal.#readRows({ signal })
+      return journal
+    }
+    if (record.hasStaleSteps) await journal.deleteStaleSteps()
     // The worker in whose memory the run was waiting has died.
     if (record.inMemory !== undefined) await journal.writeRun({ ...journal.run, inMemory: undefined })
     if (cached?.runVersion === run!.version) {
@@ -201,7 +206,7 @@ export class Journal {
    * Deletes the steps that remain from before `continueAsNew`. The deletions are conditional on the version of the
    * saga's state row, so a delayed one cannot delete a step that was written after the restart.
    */
-  async #deleteStaleSteps(): Promise<void> {
+  async deleteStaleSteps(): Promise<void> {
     const { saga, id, claim } = this.claimed
     const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
     const comparisons = [claim, this.#runRow()]
@@ -210,7 +215,9 @@ export class Journal {
     const deleteAll = async () =>
       (await deleteFanOuts(store, saga, id, comparisons)) && deleteRows(store, steps, comparisons)
     if (!(await this.withRetries(deleteAll))) throw claimLost(this.claimed)
-    await this.writeRun({ ...this.run, hasStaleSteps: undefined })
+    for (const name of this.steps.keys()) this.#setRow(name, undefined)
+    this.steps.clear()
+    await this.writeRun({ ...this.run, hasStaleSteps: undefined, frontier: undefined })
   }
 
   #load(name: string, row: JournalRow): void {

@@ -19,6 +19,10 @@ interface KeptChild {
   readonly name?: string
 }
 
+/** Whether a restart has kept a result, which only a step with the same name gets. */
+export const hasKeptResults = ({ ends = {}, jobs = {} }: Partial<KeptKeys> = {}): boolean =>
+  Object.keys(ends).length > 0 || Object.values(jobs).some((each) => each.ends !== undefined)
+
 /** What a restart passes to `generation`, so that it repeats no effect. Steps are indexed by `hashOf` their name. */
 export interface KeptKeys {
   readonly generation: number
@@ -27,7 +31,7 @@ export interface KeptKeys {
   /** In a child: the id in those keys. */
   readonly baseId?: string | undefined
   readonly steps: Readonly<Record<string, KeyVersion>>
-  /** The outcomes of confirmed steps. No key deduplicates such a step, so it does not run again. */
+  /** The outcomes of steps that were confirmed, were skipped or have one attempt. No key deduplicates them, so they do not run again. */
   readonly ends?: Readonly<Record<string, { readonly result?: unknown }>>
   readonly jobs?: Readonly<Record<string, KeptJobs>>
   /** What the new child of each step inherits from the old one. */

@@ -3,6 +3,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
 import { isStep, readStep } from './decode-rows.ts'
+import { ERASED_JOB, hasErasedJobs } from './erased-jobs.ts'
 import {
   confirmedKey,
   type FanOutId,
@@ -60,6 +61,10 @@ function isGone({ undo, skipped, jobs, end = {} }: StepRecord): boolean {
   )
 }
 
+/** Whether the step has ended in a way that no key deduplicates: confirmed, with `attempts: 1`, or by an operator. */
+const mustNotRunAgain = (record: StepRecord): boolean =>
+  Boolean(record.hasConfirmation ?? record.isOnce ?? record.skipped === 'step')
+
 /** The steps that start afresh in a restart, although they were not compensated. A step of a child is `call/step`. */
 export type Repeat = 'all' | readonly string[]
 
@@ -113,6 +118,8 @@ export class RemainingEffects {
         this.matched.add(step)
         continue
       }
+      const obstacle = await this.#obstacleOf(ended, record)
+      if (obstacle !== undefined) this.unprotected.set(step, obstacle)
       if (isGone(record)) steps[hash] = [next]
       else if (record.round) steps[hash] = inherited([generation, record.round])
       if (record.child !== undefined) {
@@ -124,7 +131,7 @@ export class RemainingEffects {
       if (record.jobs !== undefined) {
         const kept = await this.#keepJobs(ended, record, step)
         if (kept !== undefined) jobs[hash] = kept
-      } else if (record.hasConfirmation && !('failed' in record.end!) && this.#fits(record.end, step))
+      } else if (mustNotRunAgain(record) && !('failed' in record.end!) && this.#fits(record.end, step))
         ends[hash] = record.end!
       if (this.unprotected.has(step)) continue
       this.kept.push(step)
@@ -167,6 +174,15 @@ export class RemainingEffects {
       children[hash] = { ...child, kept: { ...child.kept, ...rest, steps } }
     }
     return { ends, jobs, children, names }
+  }
+
+  /** Why a new child or new jobs must not start, whatever their keys are. */
+  async #obstacleOf(run: Run, record: StepRecord): Promise<string | undefined> {
+    const { child, jobs, skipped } = record
+    if (jobs && (await hasErasedJobs(this.#context.store, fanOutId(run, jobs), this.#call))) return ERASED_JOB
+    // The operator may have done that work by hand, which the compensation of a child does not reverse.
+    const mayRemain = child !== undefined || (jobs !== undefined && !isGone(record))
+    return skipped === 'step' && mayRemain ? 'an operator has skipped it' : undefined
   }
 
   async #keepJobs(run: Run, record: StepRecord, step: string): Promise<KeptJobs | undefined> {
@@ -229,7 +245,7 @@ export class RemainingEffects {
 }
 
 /** The names in `repeat` below `path`, and the steps that are nested in those. */
-function repeatedIn(
+export function repeatedIn(
   records: ReadonlyMap<string, StepRecord>,
   path: string,
   repeat: ReadonlySet<string>,

@@ -28,7 +28,7 @@ export function checkRepeat(repeat: unknown): void {
     )
 }
 
-function listed(steps: readonly string[]): string {
+export function listed(steps: readonly string[]): string {
   const more = steps.length > STEPS_NAMED_MAX ? ` and ${steps.length - STEPS_NAMED_MAX} more steps` : ''
   return `${steps.slice(0, STEPS_NAMED_MAX).join(', ')}${more}`
 }

@@ -4,8 +4,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { requestHalt } from './cancel-run.ts'
 import { findChildMessage } from './child-messages.ts'
 import type { Inbox } from './inbox.ts'
-import { type Run, readSteps } from './remaining-effects.ts'
+import { findLastingEffects } from './lasting-effects.ts'
+import { type Repeat, type Run, readSteps } from './remaining-effects.ts'
 import { putReply, replyKey } from './replies.ts'
+import { checkRepeat, listed } from './restart-saga.ts'
 import {
   DATA_BYTES_MAX,
   describeCleanup,
@@ -29,6 +31,7 @@ import { type RunCall, resumed, updateSaga } from './update-saga.ts'
 interface RetryCall extends RunCall {
   readonly from?: string | undefined
   readonly keepMessages?: boolean | undefined
+  readonly repeat?: Repeat | undefined
   readonly acceptChanges?: boolean | undefined
   readonly isBulk?: boolean
 }
@@ -39,6 +42,8 @@ interface Rewind {
   readonly fromOrder: number
   /** Makes the keys of the repeated steps differ from all earlier ones. */
   readonly round: number
+  /** Those that no earlier retry repeats already. */
+  readonly steps: Progress['steps']
   readonly taken: readonly TakenMessage[]
   /** The `replyTo` of the questions among them that have no reply. */
   readonly unanswered: readonly string[]
@@ -51,10 +56,11 @@ export async function retrySaga(
   context: BlockContext,
   saga: string,
   id: string,
-  { from, keepMessages, acceptChanges, isBulk, ...call }: RetryCall = {},
+  { from, keepMessages, repeat, acceptChanges, isBulk, ...call }: RetryCall = {},
 ): Promise<boolean> {
   if (keepMessages !== undefined && typeof keepMessages !== 'boolean')
     refuseArgument(`keepMessages is ${described(keepMessages)}`, 'use true or false')
+  checkRetryRepeat(from, repeat)
   // Without the option, the only messages are those that no step has received yet, and these are always kept.
   const keeps = keepMessages !== false
   const retried = await updateSaga<Rewind | boolean>(context, saga, id, call, async ({ run, inbox }) => {
@@ -72,10 +78,14 @@ export async function retrySaga(
     if (update.run.phase === 'undoing')
       refuseArgument(`the saga ${saga}/${id} is stuck in its compensation`, 'retry it without `from`')
     const steps = await readSteps(context.store, { saga, id }, call)
-    if (!steps.has(from))
+    if (!steps.has(from) || run.hasStaleSteps)
       refuseArgument(`the saga ${saga}/${id} has no step ${described(from)}`, 'name a step that has started')
     const rewind = rewindTo(from, { run, steps })
     if (keepMessages === undefined) await refuseIfReceived(context, { saga, id, run }, rewind)
+    if (repeat !== 'all') {
+      const search = { store: context.store, from, repeat: new Set(repeat) }
+      refuseLastingEffects(`${saga}/${id}`, await findLastingEffects(search, { saga, id, run }, rewind.steps))
+    }
     // The children may still get messages, so the worker collects theirs after it has compensated them.
     const keptCalls = [
       ...(run.repair?.keptCalls ?? []),
@@ -108,11 +118,29 @@ function rewindTo(from: string, { run, steps }: Progress): Rewind {
   const isNewlyRepeated = (record: StepRecord): boolean =>
     rootOf(steps, record).order >= fromOrder && !isRepeated({ run, steps }, record)
   const taken = takenMessages(steps).filter(({ record }) => isNewlyRepeated(record))
-  const calls = [...steps].filter(([, record]) => record.child && isNewlyRepeated(record))
+  const repeated = [...steps].filter(([, record]) => isNewlyRepeated(record))
+  const calls = repeated.filter(([, { child }]) => child !== undefined)
   const unanswered = taken.flatMap(({ step, message }) =>
     steps.has(replyStepOf(step)) ? [] : (message.replyTo ?? []),
   )
-  return { fromOrder, round, taken, unanswered, calls }
+  return { fromOrder, round, steps: new Map(repeated), taken, unanswered, calls }
+}
+
+export function checkRetryRepeat(from: string | undefined, repeat: Repeat | undefined): void {
+  checkRepeat(repeat)
+  if (repeat !== undefined && from === undefined)
+    refuseArgument(
+      'a plain retry repeats no completed step',
+      'pass `repeat` only with `from`, or in a restart',
+    )
+}
+
+function refuseLastingEffects(name: string, steps: readonly string[]): void {
+  if (steps.length === 0) return
+  refuseArgument(
+    `the saga ${name} was not retried, because that may repeat uncompensated effects of ${listed(steps)}`,
+    'retry from a later step, or name those that may run again in `repeat`',
+  )
 }
 
 /** Keeping a wrong message is as harmful as dropping a right one, so the caller must choose. */

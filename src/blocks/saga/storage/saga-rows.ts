@@ -63,9 +63,7 @@ export interface RunRecord {
   readonly startedAt: number
   /** When a worker may claim the saga. It is part of the key of the queue row. */
   readonly dueAt: number
-  /**
-   * The saga's fairness key, such as a tenant: workers serve keys round-robin, and apply the `perKey` limits to each.
-   */
+  /** The saga's fairness key, such as a tenant. Workers serve keys round-robin, within the `perKey` limits. */
   readonly group?: string | undefined
   /** The tie-breaker between sagas that have the same fairness key and started in the same millisecond. */
   readonly order?: number | undefined
@@ -222,8 +220,9 @@ export interface StepRecord extends Sealed {
   readonly round?: number | undefined
   /** Set while a step that has ended has no rank yet: after `tx.confirm`, or if an earlier event had yet to be delivered. */
   readonly isConfirmed?: true | undefined
-  /** Whether `tx.confirm` is known to have ended the step. */
+  /** Whether a restart keeps the result: `tx.confirm` is known to have ended the step, or it has `attempts: 1`. */
   readonly hasConfirmation?: true | undefined
+  readonly isOnce?: true | undefined
   /** The handler returned after the run's failure had aborted it. A compensation gets its result, but a retry repeats it. */
   readonly isCutShort?: true | undefined
   /** What a step had returned when it was cut short. Until its repetition succeeds, a compensation gets this result. */

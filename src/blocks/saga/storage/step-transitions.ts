@@ -103,8 +103,8 @@ function handlerEnded(record: StepRecord, end: StepEnd, endedAt: number): StepRe
 /** The handler has returned. Its `end` is a failure if the result cannot be stored. */
 export const asReturned = (
   record: StepRecord,
-  { end, endedAt, keyUses, hasConfirmation }: Ending & Fields<'hasConfirmation' | 'keyUses'>,
-): StepRecord => changed(handlerEnded(record, end, endedAt), { keyUses, hasConfirmation })
+  { end, endedAt, ...details }: Ending & Fields<'hasConfirmation' | 'isOnce' | 'keyUses'>,
+): StepRecord => changed(handlerEnded(record, end, endedAt), details)
 
 /** What `tx.confirm` writes. It cannot know its rank, because the application decides when it commits. */
 export const asConfirmedInTransaction = (record: StepRecord, { end, endedAt }: Ending): StepRecord =>

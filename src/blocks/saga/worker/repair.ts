@@ -1,4 +1,5 @@
 import type { BlockContext } from '../../core/block-context.ts'
+import { findChild } from '../attempt/find-child.ts'
 import { discardDeadJobs } from '../storage/dead-jobs.ts'
 import { closeFanOut, fanOutId, putOutcomes, readState, storedOutcomes } from '../storage/fan-out.ts'
 import { endMessage } from '../storage/inbox.ts'
@@ -51,6 +52,7 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
       await journal.remove(name)
       if (jobs !== undefined) await closeFanOut(context.store, fanOutId(claimed, jobs), false)
     } else if (isReopened(record)) {
+      if (await isChildErased(context, journal, name)) continue
       // In a race, the retry is an event of its own, so the events of other branches since the failure come first.
       const open = asReopened(record, run.repair?.isInRace && Math.ceil(context.runtime.clock.wallMs()))
       const next = jobs === undefined ? open : await reopenJobs(context, journal, { record, open, jobs })
@@ -69,6 +71,13 @@ export async function repairJournal(context: BlockContext, journal: Journal): Pr
   const frontier = run.frontier ?? frontierBefore(journal, failed)
   await journal.writeRun({ ...run, repair: undefined, repaired: { nextOrder, earlier }, frontier })
   return undefined
+}
+
+/** A child is kept while its parent may compensate it, so only an erasure removes it. Releases without `ifAbandoned` removed it sooner. */
+async function isChildErased({ store }: BlockContext, journal: Journal, step: string): Promise<boolean> {
+  const { child, ifAbandoned } = journal.steps.get(step)!
+  if (child === undefined || ifAbandoned === undefined) return false
+  return !(await findChild(store, journal, { saga: child.saga, step })).exists
 }
 
 /** An operator retries with a fix, which may replace the steps that failed. So the replay only has to get past the earlier ones. */

@@ -9,12 +9,7 @@ import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import { healthIdOf } from '../attempt/call-handler.ts'
-import {
-  compensateSteps,
-  findMissingCompensation,
-  isRewinding,
-  recordAddedUndos,
-} from '../attempt/compensation.ts'
+import { compensateSteps, findUncalledStep, isRewinding, recordAddedUndos } from '../attempt/compensation.ts'
 import type { Returned } from '../attempt/step-result.ts'
 import type { Outcome, Suspension } from '../execution/in-flight.ts'
 import { describeReplayFailure, originOf } from '../execution/replay-failure.ts'
@@ -34,6 +29,7 @@ import { EndedSagas } from './ended-sagas.ts'
 import type { Execution } from './execution.ts'
 import { FailedRuns } from './failed-runs.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
+import { findUnusedResult } from './kept-results.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { repairJournal } from './repair.ts'
 import { findCompensations, REPLAY_MS, type Replayer, replayerOf } from './replay.ts'
@@ -185,6 +181,11 @@ export class SagaRunner {
 
   async #runOnce(journal: Journal): Promise<boolean> {
     journal.stopSignal.throwIfAborted()
+    if (journal.run.hasStaleSteps) {
+      const reason = await findUnusedResult(this.#code, journal)
+      if (reason !== undefined) return this.#stuck.awaitCode(journal, reason)
+      await journal.deleteStaleSteps()
+    }
     if (journal.run.phase === 'undoing') return this.#compensate(journal, undefined)
     if (journal.run.repair !== undefined && journal.inbox.cancel === undefined)
       return isRewinding(journal) ? this.#compensate(journal, undefined) : this.#repair(journal)
@@ -338,7 +339,7 @@ export class SagaRunner {
     execution: Execution,
     returned: Returned | Continuation,
   ): Promise<boolean> {
-    const forgotten = findMissingCompensation(journal, execution.compensations)
+    const forgotten = findUncalledStep(journal, execution.compensations)
     if (forgotten !== undefined) return this.#stuck.awaitCode(journal, forgotten.reason)
     if ('error' in returned)
       return this.#stuck.awaitOperator(journal, errorText(returned.error), returned.error)

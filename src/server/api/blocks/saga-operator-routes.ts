@@ -29,6 +29,8 @@ const repeat = z
   .optional()
 const REPEAT =
   'The uncompensated steps that start afresh, with a new key and without their earlier result. A step of a child is `call/step`.'
+const REPEAT_FROM =
+  'With `from`: the later steps that may run again although they were confirmed and have no undo. Otherwise the retry gets 400.'
 
 /** Bounds the work of one request. */
 const EXAMINED_RUNS_MAX = 1_000
@@ -63,7 +65,12 @@ export const sagaOperatorRoutes: readonly Route[] = [
     path: '/v1/sagas/{saga}/runs/{id}/retry',
     summary: 'Resumes a stuck run at its failed step, or makes the next retry of that step now.',
     params: runParams,
-    body: z.strictObject({ from, keep_messages: keepMessages, accept_changes: acceptChanges }),
+    body: z.strictObject({
+      from,
+      keep_messages: keepMessages,
+      repeat: repeat.meta({ description: REPEAT_FROM }),
+      accept_changes: acceptChanges,
+    }),
     response: changed,
     handle: async ({ dure, params, body, call }) => ({
       changed: await remoteSaga(dure, params.saga)
@@ -71,6 +78,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
         .retry({
           from: body.from,
           keepMessages: body.keep_messages,
+          repeat: body.repeat,
           acceptChanges: body.accept_changes,
           ...call,
         }),
@@ -148,7 +156,7 @@ export const sagaOperatorRoutes: readonly Route[] = [
       from,
       keep_messages: keepMessages,
       accept_changes: acceptChanges,
-      repeat: repeat.meta({ description: `${REPEAT} Only with the state \`undone\`.` }),
+      repeat: repeat.meta({ description: `${REPEAT} That applies to the state \`undone\`. ${REPEAT_FROM}` }),
       limit: z.int().min(1).optional().meta({ description: 'Maximum number of runs (default: all).' }),
     }),
     response: z.object({ retried: z.int() }),

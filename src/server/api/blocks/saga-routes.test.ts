@@ -387,3 +387,23 @@ test.each([
   await callApi(dure)(`POST ${path}`, { ...body, from: 'quote', keep_messages: true })
   expect(await run.result({ waitMs: 1_000 })).toBe('Seoul 90')
 })
+
+test.each([
+  [`${RUNS}/a/retry`, {}],
+  ['/v1/sagas/trip/retry', { state: 'stuck' }],
+])('%s repeats a confirmed step only with consent', async (path, body) => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  let fees = 0
+  const trip = dure.saga('trip', async (steps) => {
+    await steps.step('quote', () => {})
+    await steps.step('fee', (step) => dure.transact((tx) => tx.confirm(step, { result: ++fees })))
+    await steps.step('book', () => fees > 1 || Promise.reject(new Error('down')), { attempts: 1 })
+  })
+  await trip.work()
+  await trip.start(undefined, { id: 'a' })
+  await dure.advance(1_000)
+  expect((await callApi(dure)(`POST ${path}`, { ...body, from: 'quote' })).status).toBe(400)
+  await callApi(dure)(`POST ${path}`, { ...body, from: 'quote', repeat: ['fee'] })
+  await dure.advance(1_000)
+  expect(fees).toBe(2)
+})

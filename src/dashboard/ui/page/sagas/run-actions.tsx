@@ -63,6 +63,12 @@ function FromField({ run }: { readonly run: RunDetails }) {
           </select>
         </label>
       )}
+      {hasFrom && (
+        <label class="choice">
+          <input type="checkbox" name="repeat" value={'"all"'} />
+          {retry.repeatConfirmed}
+        </label>
+      )}
     </>
   )
 }
@@ -138,6 +144,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
               from: fields.get('from') || undefined,
               keep_messages: fields.has('messages') ? fields.get('messages') === 'keep' : undefined,
               ...acceptedIn(fields),
+              ...repeatIn(fields),
             }).then(() => retry.done(run.id))
           }
         >

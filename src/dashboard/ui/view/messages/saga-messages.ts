@@ -111,6 +111,7 @@ export const sagaMessages = sectionMessages(
       chooseMessages: 'Choose what happens to them',
       keepMessages: 'Deliver them again',
       dropMessages: 'Drop them',
+      repeatConfirmed: 'Also repeat confirmed or erased work that no undo reverses',
       cleanup: (steps: string) =>
         `After the failure, the function went on to “${steps}”, as in a catch or finally block. A plain retry would keep what that did, so choose a step to repeat from, or cancel the run.`,
       accept: 'Accept changed code, even if it fails, ends or repeats work that a run has passed',
@@ -289,6 +290,7 @@ export const sagaMessages = sectionMessages(
       chooseMessages: '처리 방법 선택',
       keepMessages: '다시 전달',
       dropMessages: '버리기',
+      repeatConfirmed: '보상으로 되돌릴 수 없는 확정된 작업이나 삭제된 작업도 다시 실행',
       cleanup: (steps) =>
         `실패 후 catch나 finally 블록처럼 ${steps} 단계가 실행되었습니다. 그대로 재시도하면 그 결과가 남으므로, 다시 실행할 단계를 고르거나 실행을 취소하세요.`,
       accept: '변경된 코드가 실행을 실패시키거나 끝내거나 지난 작업을 반복하더라도 허용',
