@@ -71,6 +71,8 @@ export class DureError extends Error {
    * Set if a `watch` or `list` failed because one value could not be read. Pass it as their `from` option to resume.
    */
   readonly cursor: Branded<string, 'Cursor'> | undefined
+  /** Set on a `not-unique` error of `transact` if the same transaction has committed before. */
+  declare readonly isDuplicate?: true
 
   constructor(code: ErrorCode, message: string, options: DureErrorOptions = {}) {
     const { cause } = options
@@ -84,6 +86,7 @@ export class DureError extends Error {
     this.retryable = options.retryable ?? false
     this.retryAfterMs = options.retryAfterMs
     this.cursor = options.cursor
+    if (options.isDuplicate) this.isDuplicate = true
   }
 }
 
@@ -105,5 +108,6 @@ export interface DureErrorOptions {
   readonly retryable?: boolean
   readonly retryAfterMs?: number
   readonly cursor?: Branded<string, 'Cursor'>
+  readonly isDuplicate?: true
   readonly cause?: unknown
 }

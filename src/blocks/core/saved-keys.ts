@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { createHash } from 'node:crypto'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { Comparison, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
-import { limits } from '../../ports/key-value/limits.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from './block-context.ts'
 import { errorText } from './error-text.ts'
 import { logOf } from './monitor.ts'
@@ -30,7 +30,7 @@ export interface KeyUser {
 /** One call of a handler. */
 export interface HandlerCall {
   readonly user: KeyUser
-  /** Its queue, consumer group, saga or schedule. Transactions store this name, so it must not change between releases. */
+  /** Its queue and job name, consumer group, saga step or schedule. Idempotency keys store this name, so it must not change between releases. */
   readonly owner: string
   readonly isBatch?: boolean
 }
@@ -41,6 +41,21 @@ export const notingKeysIn = <Result>(call: HandlerCall, handler: () => Result): 
   handlerCalls.run(call, handler)
 
 export const currentHandler = (): HandlerCall | undefined => handlerCalls.getStore()
+
+/** What an idempotency key that is used now belongs to. */
+export const currentOwner = (): string => currentHandler()?.owner ?? 'code outside a handler'
+
+/**
+ * Refuses a handler that meets the idempotency key of another `owner`, because it would return without having written
+ * anything. Other code, such as a repair script, may repeat any call.
+ */
+export function checkKeyOwner(call: string, owner: string | undefined, own: string | undefined): void {
+  if (owner === undefined || own === undefined || owner === own) return
+  refuseArgument(
+    `${call} wrote nothing for ${own}, because ${owner} has used its idempotency key`,
+    'give each call its own key, for example by adding the name of the queue, the group or the step',
+  )
+}
 
 /** Every call whose idempotency key is a row with a time to live reports that row here. */
 export function noteKeyRow(key: Uint8Array, renewal?: Renewal): void {
@@ -56,6 +71,8 @@ export interface RetriedWork {
   readonly id: () => string
   /** Undefined for its first attempt. Otherwise the start of that attempt, or any earlier time. */
   readonly sinceMs: number | undefined
+  /** Tells it from the other kinds of work of its queue or saga: a job's name, or a step. */
+  readonly kind?: string | undefined
 }
 
 /** Stored as JSON. `day` makes the record differ, and so be rewritten, once a day. */

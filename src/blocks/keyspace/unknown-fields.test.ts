@@ -79,6 +79,16 @@ test('unchanged items of an array keep their fields, and a change that would los
   await expect(rewrite(Lines, [gift, b], [c, b])).rejects.toMatchObject({ code: 'invalid' })
 })
 
+test('a changed item keeps its fields if its first field identifies it', async () => {
+  const Lines = z.array(z.object({ sku: z.string(), count: z.number() }))
+  const line = (sku: string, count: number, rest = {}) => ({ sku, count, ...rest })
+  const stored = [line('a', 1), line('b', 1, { isGift: true })]
+  expect(await rewrite(Lines, stored, [line('b', 2)])).toEqual([line('b', 2, { isGift: true })])
+  await expect(rewrite(Lines, stored, [line('b', 2), line('b', 3)])).rejects.toMatchObject({
+    code: 'invalid',
+  })
+})
+
 test('a field that the schema has renamed does not override the new value', async () => {
   const User = z
     .object({ name: z.string().optional(), fullName: z.string().optional() })

@@ -55,23 +55,31 @@ function merge({ stored, seen, next }: Versions): unknown {
 }
 
 /**
- * An unchanged item keeps its fields wherever it moves. A changed one cannot be told from its replacement, which must not
- * inherit them, so that write is refused.
+ * An unchanged item keeps its fields wherever it moves. So does a changed one that its first field identifies, as an id
+ * does. Any other cannot be told from a replacement, which must not inherit them, so that write is refused.
  */
 function mergeItems({ stored, seen, next }: Versions<unknown[]>): unknown[] {
+  const withFields = (at: number, item = seen[at]): unknown =>
+    merge({ stored: stored[at], seen: seen[at], next: item })
   const positions = Map.groupBy(seen.keys(), (at) => JSON.stringify(seen[at]))
-  const withFields = (at: number): unknown => merge({ stored: stored[at], seen: seen[at], next: seen[at] })
-  let hasNewItem = false
-  const items = next.map((item) => {
-    const at = positions.get(JSON.stringify(item))?.shift()
-    hasNewItem ||= at === undefined
-    return at === undefined ? item : withFields(at)
-  })
-  const hasFields = ([json, left]: [string, number[]]) =>
-    left.some((at) => JSON.stringify(withFields(at)) !== json)
-  if (!hasNewItem || !positions.entries().some(hasFields)) return items
-  throw new DureError(
-    'invalid',
-    'cannot change an item of an array, because it has stored fields that the schema lacks, which would be lost: use the schema that has them, or remove them with a put without ifVersion',
-  )
+  const sources = next.map((item) => positions.get(JSON.stringify(item))?.shift())
+  const left = new Set([...positions.values()].flat())
+  const seenById = Map.groupBy(seen.keys(), (at) => firstField(seen[at]))
+  const nextById = Map.groupBy(next, firstField)
+  for (const [at, item] of next.entries()) {
+    const id = firstField(item)
+    const same = seenById.get(id) ?? []
+    const isIdentified = id !== undefined && same.length === 1 && nextById.get(id)!.length === 1
+    if (isIdentified && left.delete(same[0]!)) sources[at] = same[0]
+  }
+  const hasFields = (at: number): boolean => JSON.stringify(withFields(at)) !== JSON.stringify(seen[at])
+  if (sources.includes(undefined) && [...left].some(hasFields))
+    throw new DureError(
+      'invalid',
+      'cannot replace an item of an array, because it has stored fields that the schema lacks, which would be lost: add them to the schema as optional fields, or remove them with tx.delete before tx.put',
+    )
+  return next.map((item, at) => (sources[at] === undefined ? item : withFields(sources[at], item)))
 }
+
+const firstField = (item: unknown): string | undefined =>
+  isRecord(item) ? JSON.stringify(Object.entries(item)[0]) : undefined

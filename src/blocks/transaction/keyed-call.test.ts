@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest'
+import type { Steps } from '../../entries/index.ts'
 import { testDure } from '../../entries/testing.ts'
 import { recordingLogger } from '../core/testing/recording-logger.ts'
 
@@ -69,6 +70,52 @@ test('one attempt cannot use a key twice, but its retry and a batch can', async 
   )
   await dure.advance(MINUTE)
   expect(outcomes).toEqual(['batch: returned', 'batch: returned'])
+})
+
+test('steps, an undo, named jobs and their producer do not share a key', async () => {
+  await using given = await setUp()
+  const { dure, write, outcomes } = given
+  const body = async (steps: Steps) => {
+    await steps.step('debit', () => write('debit', 'order'), { undo: () => write('refund', 'order') })
+    await steps.step('credit', () => write('credit', 'order'))
+    throw new RangeError('sold out')
+  }
+  const order = dure.saga('order', body, { undoOn: [RangeError] })
+  await order.work()
+  await order.start(undefined, { id: 'a' })
+  await dure.advance(MINUTE)
+  expect(outcomes.splice(0)).toEqual(['debit: returned', 'credit: invalid', 'refund: invalid'])
+  const tasks = dure.queue<string>('tasks')
+  await tasks.work(({ name, data }) => write(name, data))
+  await write('producer', 'first')
+  for (const [name, key] of Object.entries({ mail: 'first', bill: 'second', ship: 'second' }))
+    await (await tasks.add(key, { name })).result()
+  expect(outcomes).toEqual(['producer: returned', 'mail: invalid', 'bill: returned', 'ship: invalid'])
+})
+
+test('a batch cannot use one key for two functions', async () => {
+  await using dure = await testDure({ logger: recordingLogger() })
+  const queue = dure.queue('transfers')
+  const transfer = async () => {
+    await dure.transact(() => 'debit', { idempotencyKey: 'a' })
+    await dure.transact(() => 'credit', { idempotencyKey: 'a' })
+  }
+  await queue.workMany(transfer, { size: 5, attempts: 1 })
+  await expect((await queue.add(null)).result()).rejects.toThrow('has used its idempotency key')
+})
+
+test('a second consumer group cannot decide with the key of the first', async () => {
+  await using dure = await testDure()
+  const counters = dure.eventStore('counters', { initial: 0, evolve: (count: number) => count + 1 })
+  const outcomes: unknown[] = []
+  for (const group of ['invoice', 'points'])
+    await dure.topic('orders').subscribe(group, async ({ id }) => {
+      const deciding = counters.decide('all', () => [{ type: group }], { idempotencyKey: id })
+      outcomes.push(await deciding.catch(({ code }) => code))
+    })
+  await dure.topic('orders').publish('order 7')
+  await dure.advance(MINUTE)
+  expect(outcomes.sort()).toEqual([1, 'invalid'])
 })
 
 test('a handler may repeat a call that failed', async () => {

@@ -10,7 +10,7 @@ import type {
 import { checkGivenIdempotencyKey } from '../../ports/key-value/validation.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { scopedKey } from '../core/key-scope.ts'
-import { currentHandler, noteKeyRow } from '../core/saved-keys.ts'
+import { currentOwner, noteKeyRow } from '../core/saved-keys.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 
 /** How long the result of a transaction is retained under its idempotency key. */
@@ -25,8 +25,7 @@ const codec = jsonCodec<Row>()
 
 /** The result of a transaction that has an idempotency key. It is written in the same commit as the changes. */
 export class StoredResult {
-  /** The queue, consumer group, saga or schedule whose handler runs the transaction, if any. */
-  readonly owner = currentHandler()?.owner
+  readonly #owner = currentOwner()
   readonly #key: Uint8Array
 
   /** Throws `invalid` if the string is not a valid idempotency key. */
@@ -50,7 +49,7 @@ export class StoredResult {
 
   /** Returns the write that stores the transaction's result. Throws `invalid` if it cannot be encoded as JSON. */
   async operation(result: unknown): Promise<Operation> {
-    const value = utf8(resultToJson({ result, owner: this.owner }))
+    const value = utf8(resultToJson({ result, owner: this.#owner }))
     return { kind: 'put', key: this.#key, value, ttlMs: RETENTION_MS }
   }
 }

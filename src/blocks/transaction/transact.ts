@@ -29,7 +29,7 @@ export interface TransactOptions extends SessionOptions {
   /**
    * Makes the transaction commit at most once. For 24 hours, a later call with the same key returns the stored result
    * without running the function. Give each transaction its own key: a call throws `invalid` if its request or handler,
-   * or another queue, consumer group, saga or schedule, has used the key for another transaction.
+   * or another queue, consumer group, step or schedule, has used the key for another transaction.
    */
   readonly idempotencyKey?: string | undefined
   /**
@@ -116,7 +116,7 @@ export class Transactions {
     // Inside the application's SQL transaction, writes can be staged: deferred until that transaction commits. An
     // idempotency key rules this out, because the caller must learn now whether the key was already used.
     const mayBeStaged = tx !== undefined && storedResult === undefined && stagingOf(store).stage !== undefined
-    const keyed = storedResult && new KeyedCall(storedResult, tx !== undefined, this.#currentCall())
+    const keyed = storedResult && new KeyedCall(storedResult, body, this.#currentCall())
     this.#openCount++
     const { contender } = run
     let ticket: Ticket | undefined
@@ -126,6 +126,7 @@ export class Transactions {
           storedResult && (await run.requests.send(false, () => storedResult.read(store, run.callOptions())))
         if (earlier !== undefined) {
           keyed!.checkDuplicate(earlier.owner)
+          if (tx !== undefined) await keyed!.refuseInSql(store, run.callOptions())
           return earlier.result as Result
         }
         const { consistency } = this.#readPolicy

@@ -14,6 +14,15 @@ export interface SqlTransaction {
   }>
 }
 
+/** Makes a statement fail, after which PostgreSQL can only roll the transaction back. */
+export async function abortTransaction(tx: SqlTransaction): Promise<void> {
+  await tx
+    .query(
+      "do $$ begin raise unique_violation using message = 'this transaction has committed before'; end $$",
+    )
+    .catch(() => undefined)
+}
+
 /** Call options for stores that declare `guarantees.sqlTransactions`. */
 export interface SqlCallOptions extends CallOptions {
   readonly tx?: SqlTransaction | undefined

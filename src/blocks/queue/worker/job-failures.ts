@@ -73,6 +73,7 @@ export const healthIdOf = ({ id, debounce }: StoredJob): string =>
 /** A job that is replayed or replaced has a new `addedAt`, and so does the next one with its idempotency key. */
 export const retriedWorkOf = (job: StoredJob): RetriedWork => ({
   id: () => workIdOf(job),
+  kind: job.name,
   sinceMs: runsOf(job) > 1 ? job.addedAt : undefined,
 })
 

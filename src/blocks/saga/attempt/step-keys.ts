@@ -6,7 +6,7 @@ import { withCauses } from '../../core/listed-class.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { RetriedWork } from '../../core/saved-keys.ts'
 import { dateOf } from '../../schedule/due-times.ts'
-import { fitKey, stepKey, stepWorkId } from '../storage/derived-ids.ts'
+import { fitKey, stepKey, stepWorkId, withoutIds } from '../storage/derived-ids.ts'
 import type { Journal } from '../storage/journal.ts'
 import type { StepRecord } from '../storage/saga-rows.ts'
 import { DAY_MS } from '../storage/used-id.ts'
@@ -50,7 +50,8 @@ export class StepKeys implements KeyScope {
     const hasFailed = this.isUndo ? record?.undoFailures : record?.failures || record?.isSnoozed
     const isRetry = hasFailed || isUnknown || this.#earlierAtMs !== undefined
     const id = (): string => stepWorkId(journal.run, phase, this.key)
-    this.retried = { id, sinceMs: isRetry ? record?.beganAt : undefined }
+    const kind = `${this.isUndo ? 'undo of' : 'step'} ${withoutIds(this.#name)}`
+    this.retried = { id, kind, sinceMs: isRetry ? record?.beganAt : undefined }
   }
 
   /** The value for `StepRecord.keyUsedAt`, after an attempt that did not succeed. A handler that still runs may yet use its key. */

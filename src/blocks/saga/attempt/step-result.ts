@@ -5,9 +5,10 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
+import { withoutIds } from '../storage/derived-ids.ts'
 import { checkDataSize } from '../storage/journal.ts'
 import type { Failure, StepEnd } from '../storage/saga-rows.ts'
-import { unreadableResult, withoutIds } from './call-handler.ts'
+import { unreadableResult } from './call-handler.ts'
 
 /** Returns a decoded copy of a stored value, so that the caller can mutate it without changing the journal. */
 export function decode<Value>(stored: unknown, schema?: StandardSchema<Value>): Value | Promise<Value> {

@@ -79,3 +79,9 @@ export const childIdPrefixes = (id: string): Set<string> =>
 
 /** The name of the row for the reply to a question with this idempotency key. */
 export const replyNameOf = (key: string): string => createHash('sha256').update(key).digest('base64url')
+
+/**
+ * Replaces each word of a step name that contains a digit with `*`. Steps in a loop usually have an id in their names,
+ * and this groups them under one name in spans, warnings and the owners of idempotency keys.
+ */
+export const withoutIds = (name: string): string => name.replace(/\S*\d\S*/g, '*')

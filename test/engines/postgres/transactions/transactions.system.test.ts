@@ -58,15 +58,27 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       const bill = async () => {
         const tx = await connect(`begin; insert into ${ledger} values (750)`)
         const outcome = await transact(tx).catch(({ code }) => code)
-        await tx.query(outcome === 'billed' ? 'commit' : 'rollback')
+        // A duplicate has aborted the transaction.
+        await tx.query('commit')
         return outcome
       }
       expect((await Promise.all([bill(), bill()])).sort()).toEqual(['billed', 'not-unique'])
       expect(await bill()).toBe('not-unique')
       expect(await selectValue(client, `select count(*)::int from ${ledger}`)).toBe(1)
-      await expect(transact(await connect('begin'))).rejects.toMatchObject({ code: 'not-unique' })
+      await expect(transact(await connect('begin'))).rejects.toMatchObject({
+        code: 'not-unique',
+        isDuplicate: true,
+      })
     },
   )
+
+  test('a key that one SQL transaction uses twice is not taken for a committed one', async () => {
+    const dure = await openStore()
+    const once = { tx: await connect('begin'), idempotencyKey: 'transfer' }
+    await dure.transact(() => 'debit', once)
+    await expect(dure.transact(() => 'credit', once)).rejects.toMatchObject({ code: 'invalid' })
+    await once.tx.query('rollback')
+  })
 
   describe("waiting for the store's lock", () => {
     test('concurrent transactions on one key all commit', async () => {
