@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { type LostPartition, recoverKeyspace } from '../../cluster/client/partitions/recover-keyspace.ts'
+import { withoutUndefined } from '../../foundation/without-undefined.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { renderTable } from '../../terminal/table.ts'
 import { type CommandContext, say, withOperatorStore, writeData, writeJson } from '../command-context.ts'
@@ -43,7 +44,7 @@ async function recover(context: CommandContext, name: string, options: RecoverFl
   }
   const given = { partitions, allowEmpty, dryRun, confirm, timeoutMs, signal: context.shell.interrupted }
   const lost = await withOperatorStore(context, options, 'keyspace recover', (store) =>
-    recoverKeyspace({ store, runtime: nodeTime }, name, given),
+    recoverKeyspace({ store, runtime: nodeTime }, name, withoutUndefined(given)),
   )
   if (json) {
     const rows = lost.map(({ lastVersion, isOutdated, ...row }) => ({
