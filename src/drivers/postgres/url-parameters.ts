@@ -53,6 +53,7 @@ const ADVICE: Readonly<Record<string, string>> = {
   requiressl: 'write sslmode=require',
   sslaccept: 'write sslmode=verify-full, or sslmode=no-verify',
   schema: 'remove it; Dure’s tables do not depend on it, and options=-csearch_path=NAME finds yours',
+  pool_timeout: 'remove it',
   connection_limit: 'remove it; to limit the connections, pass a pg.Pool with max and ssl as the option pool',
 }
 

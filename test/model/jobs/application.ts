@@ -286,7 +286,7 @@ class JobsApplication implements Application<Operation> {
 
   #queueOf(dure: Dure, own: QueueOptions<number> = {}): Queue<number, string> {
     const { queue, perKey } = this.#history.setup
-    return dure.queue('jobs', { ...queue, key: () => undefined, perKey, ...own })
+    return dure.queue('jobs', { ...queue, key: queue.key ?? (() => undefined), perKey, ...own })
   }
 
   #handle(process: Process, batch: readonly ClaimedJob<number>[]): Promise<string>[] {
