@@ -116,6 +116,13 @@ test('an async evolve is awaited, and one that returns nothing is refused', () =
     expect((await accounts(dure).get('b')).length).toBe(0)
   }))
 
+test('the state may be undefined if it starts so', () =>
+  inVirtualTime(async ({ start }) => {
+    const carts = start().dure.eventStore('carts', { initial: undefined, evolve: () => undefined })
+    await carts.decide('a', () => [{ type: 'opened' }])
+    expect(await carts.get('a')).toMatchObject({ state: undefined, length: 1 })
+  }))
+
 test("publishing to an event store's topic is refused", () =>
   inVirtualTime(async ({ start }) => {
     const { dure } = start()
