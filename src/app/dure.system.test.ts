@@ -63,7 +63,7 @@ test.for<[string, unknown, string]>([
   ['an address without a port', { connect: ['localhost'] }, 'give a host and a port'],
   ['an HTTP address', { connect: ['http://127.0.0.1:8080'] }, 'which is a URL'],
   ['a misspelled option', { directroy: './data' }, 'did you mean "directory"?'],
-  ['an unknown option', { members: '127.0.0.1:7001' }, 'found: members'],
+  ['an unknown option', { members: '127.0.0.1:7001' }, 'unknown property "members"'],
   ['a directory that was never set', { directory: undefined }, 'found: directory: undefined'],
   ['an empty directory', { directory: '' }, 'directory is ""'],
   ['a factory that was not called', { engine: () => reference() }, 'engine is a function'],

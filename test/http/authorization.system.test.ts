@@ -32,6 +32,7 @@ const documentedRoles: readonly (readonly [RegExp, string])[] = [
   [/ \/v1\/topics\//, 'consumer:demo-*'],
   [/^read \w+ \/v1\/sagas\//, 'reader:+saga/demo-*'],
   [/ \/v1\/sagas\//, 'writer:+saga/demo-*'],
+  [/ \/v1\/erase$/, 'writer:+saga/* worker:*'],
   [/ \/v1\/locks\//, 'locker:demo-*'],
   [/ \/v1\/limiters\//, 'writer:+limiter/demo-*'],
   [/^read \w+ \/v1\/blobs\//, 'reader:+blob/demo-*'],
@@ -92,7 +93,7 @@ describe('on a node', () => {
     node = await runNode(given, log, (reason) => {
       throw reason
     })
-    for (const [, role] of documentedRoles) await addUser([role])
+    for (const [, role] of documentedRoles) await addUser(role.split(' '))
     await addUser(WRONG_ROLES)
     await addUser(WRONG_BLOB_ROLES)
   })
@@ -115,7 +116,7 @@ describe('on a node', () => {
       expect(await send(request, tokens.get('reader:+blob/demo-*')!)).toMatchObject({ status: 403 })
     if (route.access !== 'view')
       expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
-    const { status, text } = await send(request, tokens.get(roleFor(route))!)
+    const { status, text } = await send(request, tokens.get(roleFor(route).replace(' ', ','))!)
     expect([200, 404, 409], text).toContain(status)
   })
 

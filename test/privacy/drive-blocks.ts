@@ -83,7 +83,10 @@ async function queues({ dure, output, onTrouble }: Drive): Promise<void> {
   }
   await dure.queue('charges').add(misfit)
   await until(() => output.has('fails schema validation ('))
-  await dure.queue('texts').add(CANARY, card as never)
+  await dure
+    .queue('texts')
+    .add(CANARY, card as never)
+    .catch((error) => output.add('add', error))
   output.add('queue', [charges, worker])
 }
 

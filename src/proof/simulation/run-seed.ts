@@ -87,7 +87,7 @@ export function runSeed(seed: number, options: ScenarioOptions = scenarioDefault
     let step = life.next()
     while (!step.done) {
       try {
-        step = life.next(step.value.world.runUntil(step.value.until, step.value))
+        step = life.next(step.value.world.runUntil(step.value.until, { withinMs: step.value.withinMs }))
       } catch (error) {
         step = life.throw(error)
       }
@@ -108,7 +108,9 @@ export async function runWorkloadSeed(
   let step = life.next()
   while (!step.done) {
     try {
-      step = life.next(await step.value.world.runAwaiting(step.value.until, step.value))
+      step = life.next(
+        await step.value.world.runAwaiting(step.value.until, { withinMs: step.value.withinMs }),
+      )
     } catch (error) {
       step = life.throw(error)
     }

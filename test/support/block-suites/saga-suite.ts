@@ -85,9 +85,7 @@ export function sagaSuite(clients: () => readonly [Dure, Dure]): void {
     const attempts: number[] = []
     const [first, second] = clients().map((dure) =>
       dure.saga('handover', (steps) =>
-        steps.step('work', ({ attempt }) => (attempts.push(attempt) === 1 ? hang() : 'done'), {
-          attempts: 1,
-        }),
+        steps.step('work', ({ attempt }) => (attempts.push(attempt) === 1 ? hang() : 'done')),
       ),
     )
     await using closing = await first!.work()

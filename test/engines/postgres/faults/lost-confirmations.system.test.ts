@@ -138,7 +138,7 @@ const programs: Record<string, (script: Script) => Promise<unknown>> = {
     await runSaga(script, async (steps) => {
       await steps.step('debit', () => {}, { undo })
       await steps.step('check', () => (++calls > 1 ? undefined : script.cutOff().then(soldOut)), {
-        attempts: 1,
+        onError: () => 'fail',
       })
       await steps.step('credit', script.credit)
     })
