@@ -132,7 +132,8 @@ export function sagaRunsSuite(clients: () => readonly [Dure, Dure]): void {
     // A worker watches for cancellations only once a job has run for a while.
     await (dure as Partial<TestDure>).advance?.(1_000)
     expect(await other.erase({ key, waitMs })).toMatchObject({ runs: 2, schedules: 1 })
-    expect(await rowsWith(dure, key)).toEqual([])
+    // The workers of the other process may store their statistics at any time. Those expire within an hour.
+    expect((await rowsWith(dure, key)).filter((row) => !row.includes('\0activity\0'))).toEqual([])
   })
 
   test('queue.purge deletes the ended jobs of a key, and not a later job with the same id', async () => {

@@ -2,6 +2,7 @@
 // A failover keeps the claim of a handler, and loses writes that the handler has made without confirming its work.
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { notingKeysIn } from '../../../../src/blocks/core/saved-keys.ts'
 import { KeptOutcomes } from '../../../../src/blocks/topic/group/kept-outcomes.ts'
 import { GroupRows } from '../../../../src/blocks/topic/group/storage/group-rows.ts'
 import type { TopicContext } from '../../../../src/blocks/topic/topic-context.ts'
@@ -44,6 +45,10 @@ async function runJob(
   await queue.work(handler, { attempts, backoffMs: 1, ...options })
   await (await queue.add({}, patient)).result({ waitMs: PATIENCE_MS })
 }
+
+/** Makes a call whose idempotency key the script's job may repeat. */
+const asItsJob = (script: Script, call: (script: Script) => Promise<unknown>) =>
+  notingKeysIn({ user: { keyRows: undefined }, owner: `queue ${script.name}` }, () => call(script))
 
 class SoldOut extends Error {}
 
@@ -316,13 +321,13 @@ async function failOverAfterWrites(cleanup: AsyncDisposableStack) {
   for (const [kind, call] of Object.entries({ ...deduplicated, ...deletions }))
     await launch(`repeated ${kind}`, single, async (script) => {
       await idleSaga(script).start(undefined, { id: 'a', ...patient })
-      await call(script)
+      await asItsJob(script, call)
       await runJob(script, () => script.handle(() => unrelated.then(() => call(script))))
     })
   for (const [kind, call] of Object.entries(deduplicated))
     await launch(`duplicate ${kind}`, lost, async (script) => {
       await idleSaga(script).start(undefined, { id: 'a', ...patient })
-      const original = cutOff.promise.then(() => call({ ...script, dure: other }))
+      const original = cutOff.promise.then(() => asItsJob({ ...script, dure: other }, call))
       await runJob(script, () => script.handle(() => original.then(() => call(script))))
     })
 
