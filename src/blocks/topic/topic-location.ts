@@ -27,6 +27,8 @@ export const externalMarkerKey = (topic: string): Uint8Array => utf8(`+published
 
 /** For each topic that has passed its check, the time at which the next one is due. */
 const dueAtMsByLog = new WeakMap<EventLog, Map<string, number>>()
+/** The first checks that are running. A burst of publishes shares one. */
+const firstChecksByLog = new WeakMap<EventLog, Map<string, Promise<void>>>()
 
 /**
  * Marks the topic if this process has an external log, and otherwise refuses a topic that is marked. Returns a promise
@@ -46,8 +48,15 @@ export function checkLocation(context: Located, topic: string, read?: ReadKey): 
   }
   const get: ReadKey = (key) => store.get(key)
   const isStored = log instanceof StoredEventLog
-  if (isStored && !dueAtMs.has(topic))
-    return refuseIfMarked(read === undefined ? get : outsideOr(read, store), topic).then(postpone)
+  if (isStored && !dueAtMs.has(topic)) {
+    if (read !== undefined) return refuseIfMarked(outsideOr(read, store), topic).then(postpone)
+    const running = firstChecksByLog.getOrInsertComputed(log, () => new Map())
+    return running.getOrInsertComputed(topic, () =>
+      refuseIfMarked(get, topic)
+        .then(postpone)
+        .finally(() => running.delete(topic)),
+    )
+  }
   postpone()
   // Kafka must not depend on the store, and a consumer's role does not cover the marker. A later call repeats this.
   if (!isStored) store.put(externalMarkerKey(topic), utf8('')).catch(() => undefined)
