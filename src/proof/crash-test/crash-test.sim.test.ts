@@ -139,7 +139,7 @@ describe('a failure', () => {
   })
 })
 
-test('deploy finds that a renamed step runs again in the sagas of the first version', async () => {
+test('deploy finds that a renamed step holds up the sagas of the first version', async () => {
   const trip = (dure: TestDure, rooms: Set<string>, name = 'room') =>
     dure.saga('trip', async (steps) => {
       await steps.step(name, ({ key }) => void rooms.add(key))
@@ -152,7 +152,8 @@ test('deploy finds that a renamed step runs again in the sagas of the first vers
     app: (dure, rooms) => trip(dure, rooms).work(),
     deploy: (dure, rooms) => trip(dure, rooms, name).work(),
     run: (dure, rooms) => trip(dure, rooms).start(1, { id: 'a' }),
-    check: (_dure, rooms) => assert.equal(rooms.size, 1),
+    check: async (dure, rooms) =>
+      assert.deepEqual([rooms.size, (await trip(dure, rooms).get('a').state())?.state], [1, 'done']),
   })
   await crashTest(deploying('room'))
   expect(await failureOf(deploying('hotel'))).toMatch(/^deploy after the commit that records step "room"/)
