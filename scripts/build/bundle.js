@@ -49,6 +49,8 @@ export async function bundle(dist) {
       defer('sql/database-factory.ts', 'sql/routed-database.ts', 'createRoutedDatabase'),
       defer('sql/database-factory.ts', 'sql/two-phase/joined-databases.ts', 'createJoinedDatabases'),
       defer('app/dure.ts', 'app/client-metrics.ts', 'clientMetrics'),
+      defer('entries/index.ts', 'app/send-traces.ts', 'sendTraces'),
+      defer('app/dure.ts', 'blocks/erase/erase.ts', 'erase'),
       defer('app/dure.ts', 'cluster/client/partitions/recover-keyspace.ts', 'recoverKeyspace'),
       defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
       defer('blocks/schedule/due-times.ts', 'blocks/schedule/create-cron.ts', 'createCron'),
