@@ -71,7 +71,7 @@ export interface RetriedWork {
   readonly id: () => string
   /** Undefined for its first attempt. Otherwise the start of that attempt, or any earlier time. */
   readonly sinceMs: number | undefined
-  /** Tells it from the other kinds of work of its queue or saga: a job's name, or a step. */
+  /** Distinguishes it from the other kinds of work of its queue or saga: a job's name, or a step. */
   readonly kind?: string | undefined
 }
 

@@ -56,7 +56,7 @@ function merge({ stored, seen, next }: Versions): unknown {
 
 /**
  * An unchanged item keeps its fields wherever it moves. So does a changed one that its first field identifies, as an id
- * does. Any other cannot be told from a replacement, which must not inherit them, so that write is refused.
+ * does. Any other item may be a replacement, which must not inherit them, so that write is refused.
  */
 function mergeItems({ stored, seen, next }: Versions<unknown[]>): unknown[] {
   const withFields = (at: number, item = seen[at]): unknown =>
