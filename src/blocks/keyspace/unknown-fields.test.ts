@@ -8,13 +8,13 @@ import { jsonCodec } from './value-codec.ts'
 const Account = z.object({
   balance: z.number(),
   note: z.string().optional(),
-  owner: z.object({ name: z.string() }),
+  owner: z.object({ id: z.number(), name: z.string() }),
 })
 type Account = z.output<typeof Account>
 
-const stored = { balance: 1, note: 'old', owner: { name: 'Ann', isVerified: true }, isFrozen: true }
-const next = { balance: 2, owner: { name: 'Anne' } }
-const kept = { balance: 2, owner: { name: 'Anne', isVerified: true }, isFrozen: true }
+const stored = { balance: 1, note: 'old', owner: { id: 7, name: 'Ann', isVerified: true }, isFrozen: true }
+const next = { balance: 2, owner: { id: 7, name: 'Anne' } }
+const kept = { balance: 2, owner: { id: 7, name: 'Anne', isVerified: true }, isFrozen: true }
 
 const writes: Record<string, [object, (old: Keyspace<Account>, dure: Dure) => Promise<unknown>]> = {
   'tx.put after tx.get': [
@@ -79,14 +79,33 @@ test('unchanged items of an array keep their fields, and a change that would los
   await expect(rewrite(Lines, [gift, b], [c, b])).rejects.toMatchObject({ code: 'invalid' })
 })
 
-test('a changed item keeps its fields if its first field identifies it', async () => {
-  const Lines = z.array(z.object({ sku: z.string(), count: z.number() }))
-  const line = (sku: string, count: number, rest = {}) => ({ sku, count, ...rest })
+test('a changed item keeps its fields if its id identifies it', async () => {
+  const Lines = z.array(z.object({ count: z.number(), id: z.string() }))
+  const line = (id: string, count: number, rest = {}) => ({ count, id, ...rest })
   const stored = [line('a', 1), line('b', 1, { isGift: true })]
   expect(await rewrite(Lines, stored, [line('b', 2)])).toEqual([line('b', 2, { isGift: true })])
-  await expect(rewrite(Lines, stored, [line('b', 2), line('b', 3)])).rejects.toMatchObject({
-    code: 'invalid',
-  })
+  await expect(rewrite(Lines, stored, [line('c', 1)])).rejects.toMatchObject({ code: 'invalid' })
+})
+
+test('an object never inherits the fields of the one that it replaces', async () => {
+  const Task = z.object({ owner: z.object({ name: z.string() }).nullable(), size: z.number() })
+  const stored = { owner: { name: 'Ann', isAdmin: true }, size: 1 }
+  await expect(rewrite(Task, stored, { owner: { name: 'Bob' }, size: 1 })).rejects.toThrow(
+    'cannot change value.owner: it has the stored fields isAdmin',
+  )
+  expect(await rewrite(Task, stored, { owner: { name: 'Ann' }, size: 2 })).toEqual({ ...stored, size: 2 })
+  expect(await rewrite(Task, stored, { owner: null, size: 1 })).toEqual({ owner: null, size: 1 })
+})
+
+test('an item takes its fields to another array, also inside an object that has changed', async () => {
+  const Cards = z.array(z.object({ title: z.string(), due: z.object({ day: z.number() }) }))
+  const Board = z.object({ lists: z.object({ todo: Cards, done: Cards }) })
+  const card = (title: string, rest = {}) => ({ title, due: { day: 1, ...rest } })
+  const board = <Card>(todo: Card[], done: Card[]) => ({ lists: { todo, done } })
+  const [a, b] = [card('a', { hour: 9 }), card('b', { hour: 17 })]
+  expect(await rewrite(Board, board([a, b], []), board([card('b')], [card('a')]))).toEqual(board([b], [a]))
+  expect(await rewrite(Board, board([a, b], []), board([card('b')], []))).toEqual(board([b], []))
+  await expect(rewrite(Board, board([a], []), board([], [card('A')]))).rejects.toThrow('todo[].due')
 })
 
 test('a field that the schema has renamed does not override the new value', async () => {
@@ -94,6 +113,8 @@ test('a field that the schema has renamed does not override the new value', asyn
     .object({ name: z.string().optional(), fullName: z.string().optional() })
     .transform(({ name, fullName }) => ({ fullName: name ?? fullName }))
   expect(await rewrite(User, { name: 'Ann' }, { fullName: 'Anne' })).toEqual({ fullName: 'Anne' })
+  const next = { user: { fullName: 'Anne' } }
+  expect(await rewrite(z.object({ user: User }), { user: { name: 'Ann' } }, next)).toEqual(next)
 })
 
 test('a keyspace refuses a transform that cannot repeat, and still reads the inputs that are stored', async () => {

@@ -5,11 +5,16 @@ import { isRecord } from './encode-by-schema.ts'
 import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
 
-/** One part of a value, as JSON: what is stored, what the schema has shown of that, and what replaces it. */
-interface Versions<Part = unknown> {
-  readonly stored: Part
-  readonly seen: Part
-  readonly next: Part
+type Fields = Record<string, unknown>
+
+/** An object inside a value, as JSON. */
+interface Part {
+  /** Its path without array indexes, such as `.lines[].price`. */
+  readonly place: string
+  /** The fields that the schema has shown to the writer, or that the writer has written. */
+  readonly fields: Fields
+  /** What is stored in its place. An object that the writer has written is its own. */
+  readonly stored: Fields
 }
 
 /**
@@ -25,10 +30,14 @@ export async function withUnknownFields(
   const seenJson = await jsonThrough(schema, storedJson)
   if (seenJson === undefined || seenJson === storedJson) return next
   const nextJson = documentText(next)
-  const versions = { stored: JSON.parse(storedJson), seen: JSON.parse(seenJson), next: JSON.parse(nextJson) }
-  const mergedJson = JSON.stringify(merge(versions))
+  const [before, seen, merged] = [JSON.parse(storedJson), JSON.parse(seenJson), JSON.parse(nextJson)]
+  const unclear = restore(partsOf(seen, before, ''), partsOf(merged, merged, ''))
+  // A schema that renames a field has not ignored the old one, so no field is lost with it.
+  if (unclear && (await jsonThrough(schema, JSON.stringify(onlySeen(before, seen)))) === seenJson)
+    throw refusal(unclear)
+  const mergedJson = JSON.stringify(merged)
   if (mergedJson === nextJson) return next
-  // A schema that renames a field has not ignored the old one, which would now override the new value.
+  // Nor may that old field override the new value.
   const isSame = (await jsonThrough(schema, mergedJson)) === (await jsonThrough(schema, nextJson))
   return isSame ? utf8(mergedJson) : next
 }
@@ -42,44 +51,78 @@ async function jsonThrough(schema: StandardSchema<unknown>, json: string): Promi
   }
 }
 
-function merge({ stored, seen, next }: Versions): unknown {
-  if (Array.isArray(stored) && Array.isArray(seen) && Array.isArray(next))
-    return stored.length === seen.length ? mergeItems({ stored, seen, next }) : next
-  if (!isRecord(stored) || !isRecord(seen) || !isRecord(next)) return next
-  const written = Object.entries(next).map(([name, field]) => [
-    name,
-    merge({ stored: stored[name], seen: seen[name], next: field }),
-  ])
-  const isUnknown = ([name]: [string, unknown]) => !Object.hasOwn(seen, name) && !Object.hasOwn(next, name)
-  return Object.fromEntries([...written, ...Object.entries(stored).filter(isUnknown)])
-}
+/** What proves that two objects are the same one, strongest first. The key identifies the value itself. */
+const identities: readonly ((part: Part) => string | undefined)[] = [
+  ({ place, fields }) => (place === '' ? '' : place + canonical(fields)),
+  ({ place, fields }) => (fields.id == null ? undefined : place + canonical(fields.id)),
+  ({ place, fields }) => (place.endsWith('[]') ? canonical(fields) : undefined),
+]
 
 /**
- * An unchanged item keeps its fields wherever it moves. So does a changed one that its first field identifies, as an id
- * does. Any other item may be a replacement, which must not inherit them, so that write is refused.
+ * Adds the unknown fields of each object that was read to the same object among those `written`, from the outside in.
+ * Returns an object with such fields of which it is unclear whether the writer has edited or replaced it.
  */
-function mergeItems({ stored, seen, next }: Versions<unknown[]>): unknown[] {
-  const withFields = (at: number, item = seen[at]): unknown =>
-    merge({ stored: stored[at], seen: seen[at], next: item })
-  const positions = Map.groupBy(seen.keys(), (at) => JSON.stringify(seen[at]))
-  const sources = next.map((item) => positions.get(JSON.stringify(item))?.shift())
-  const left = new Set([...positions.values()].flat())
-  const seenById = Map.groupBy(seen.keys(), (at) => firstField(seen[at]))
-  const nextById = Map.groupBy(next, firstField)
-  for (const [at, item] of next.entries()) {
-    const id = firstField(item)
-    const same = seenById.get(id) ?? []
-    const isIdentified = id !== undefined && same.length === 1 && nextById.get(id)!.length === 1
-    if (isIdentified && left.delete(same[0]!)) sources[at] = same[0]
+function restore(read: Part[], written: Part[]): Part | undefined {
+  const gone: Part[] = []
+  const added: Part[] = []
+  while (read.length > 0 || written.length > 0) {
+    for (const identity of identities) {
+      const candidates = Map.groupBy(read.toReversed(), identity)
+      candidates.delete(undefined)
+      const same = new Map(written.map((part) => [part, candidates.get(identity(part))?.pop()]))
+      const unclear = [...same].map(([part, source]) => source && restoreInto(part, source)).find(Boolean)
+      if (unclear) return unclear
+      const found = new Set(same.values())
+      read = read.filter((part) => !found.has(part))
+      written = written.filter((part) => same.get(part) === undefined)
+    }
+    for (const part of read) if (unknownNames(part).length > 0) gone.push(part)
+    for (const part of written) added.push(part)
+    read = read.flatMap(innerParts)
+    written = written.flatMap(innerParts)
   }
-  const hasFields = (at: number): boolean => JSON.stringify(withFields(at)) !== JSON.stringify(seen[at])
-  if (sources.includes(undefined) && [...left].some(hasFields))
-    throw new DureError(
-      'invalid',
-      'cannot replace an item of an array, because it has stored fields that the schema lacks, which would be lost: add them to the schema as optional fields, or remove them with tx.delete before tx.put',
-    )
-  return next.map((item, at) => (sources[at] === undefined ? item : withFields(sources[at], item)))
+  // An object was simply removed if nothing new stands in its place, or resembles it elsewhere.
+  const places = new Set(added.map((part) => part.place))
+  const names = new Set(added.flatMap((part) => Object.keys(part.fields)))
+  return gone.find(
+    (part) => places.has(part.place) || Object.keys(part.fields).some((name) => names.has(name)),
+  )
 }
 
-const firstField = (item: unknown): string | undefined =>
-  isRecord(item) ? JSON.stringify(Object.entries(item)[0]) : undefined
+function restoreInto(target: Part, source: Part): Part | undefined {
+  const unclear = restore(innerParts({ ...source, place: target.place }), innerParts(target))
+  for (const name of unknownNames(source).filter((name) => !Object.hasOwn(target.fields, name)))
+    Object.defineProperty(target.fields, name, { value: source.stored[name], enumerable: true })
+  return unclear
+}
+
+/** The outermost objects of a value. */
+function partsOf(value: unknown, stored: unknown, place: string): Part[] {
+  if (isRecord(value) && isRecord(stored)) return [{ place, fields: value, stored }]
+  if (!Array.isArray(value) || !Array.isArray(stored) || value.length !== stored.length) return []
+  return value.flatMap((item, at) => partsOf(item, stored[at], `${place}[]`))
+}
+
+const innerParts = ({ place, fields, stored }: Part): Part[] =>
+  Object.entries(fields).flatMap(([name, field]) => partsOf(field, stored[name], `${place}.${name}`))
+
+const unknownNames = ({ fields, stored }: Part): string[] =>
+  Object.keys(stored).filter((name) => !Object.hasOwn(fields, name))
+
+const canonical = (value: unknown): string =>
+  JSON.stringify(value, (_, field) =>
+    isRecord(field) ? Object.fromEntries(Object.entries(field).sort(([a], [b]) => (a < b ? -1 : 1))) : field,
+  )
+
+function onlySeen(stored: unknown, seen: unknown): unknown {
+  if (Array.isArray(stored) && Array.isArray(seen)) return stored.map((item, at) => onlySeen(item, seen[at]))
+  if (!isRecord(stored) || !isRecord(seen)) return stored
+  const names = Object.keys(stored).filter((name) => Object.hasOwn(seen, name))
+  return Object.fromEntries(names.map((name) => [name, onlySeen(stored[name], seen[name])]))
+}
+
+const refusal = (part: Part): DureError =>
+  new DureError(
+    'invalid',
+    `cannot change value${part.place}: it has the stored fields ${unknownNames(part).join(', ')}, which the schema lacks, and no id that shows whether they belong to the new object. Let its schema keep them, as z.looseObject does, or remove them with tx.delete before tx.put`,
+  )
