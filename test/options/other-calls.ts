@@ -10,12 +10,14 @@ import { guard, open, SqlProjection, sendTraces } from '../../src/entries/index.
 import { kafka } from '../../src/entries/kafka.ts'
 import { hashRing } from '../../src/entries/placement.ts'
 import { openStores, postgres } from '../../src/entries/postgres.ts'
+import { logIndex, nodeId, Raft, raftDefaults, term } from '../../src/entries/raft.ts'
 import { nodeRuntime, type SimulatedWorld, Simulation, simulate } from '../../src/entries/sim.ts'
 import * as testing from '../../src/entries/testing.ts'
 import * as verify from '../../src/entries/verify.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { RealTestCluster } from '../../src/proof/clusters/real-test-cluster.ts'
+import { membershipOf } from '../../src/protocols/raft/testing/cluster.ts'
 import { ShardedMariadb } from '../../src/sql/dialects/mariadb/shards/sharded-mariadb.ts'
 import { ShardedDatabase } from '../../src/sql/dialects/postgres/shards/sharded-database.ts'
 import { and, type Call, ignore, methodsOf, none } from './block-calls.ts'
@@ -27,6 +29,12 @@ const history = verify.parseHistory(EMPTY_HISTORY, { format: 'edn' })
 const keyedHistory = verify.parseHistory('[{:process 0 :type :invoke :f :enqueue :value [1 1]}]', {
   format: 'edn',
 })
+const start = { index: logIndex(0), term: term(0) }
+const restored = {
+  hardState: { term: start.term, vote: undefined, commitIndex: start.index },
+  log: { base: start, entries: [] },
+  applied: { ...start, membership: membershipOf([nodeId(1)]) },
+}
 const inWorld =
   (run: (world: SimulatedWorld, options: never) => unknown): Call =>
   async (_, options) => {
@@ -66,6 +74,8 @@ export const otherCalls: Record<string, Call> = {
   'testing.testDure 0': async (_, options) => (await testing.testDure(options)).close(),
   'placement.hashRing 1': (_, options) => hashRing(['a'], options),
   'new HybridClock 1': (_, options) => new HybridClock(() => 0, options),
+  'new Raft 0': (_, options) =>
+    new Raft(and({ ...raftDefaults, id: nodeId(1), random: Math.random }, options), restored),
   'new Simulation 0': (_, options) => new Simulation(and({ seed: 1 }, options)),
   'sim.simulate 0': (_, options) => simulate(and({ seed: 1, durationMs: 10 }, options), async () => {}),
   'SimulatedWorld.spawn 2': inWorld((world, options) => world.spawn('a', ignore, options)),
@@ -153,6 +163,7 @@ export const exemptions: readonly (readonly [RegExp, string])[] = [
     /^(EventLog|Engine|Disk|PGliteDatabase|WorkloadClient)\.|\.around /,
     'Dure calls it, and users implement it',
   ],
-  [/^new (?!HybridClock|Simulation )/, 'a method of Dure constructs it, or it is an error'],
+  [/^new (?!HybridClock|Simulation |Raft )/, 'a method of Dure constructs it, or it is an error'],
+  [/^Service\.fetch /, 'it allows the properties of HTTP clients, which service-fetch.test.ts tests'],
   [/^KeyValueStore\.(?!(get|getMany|put|delete|range|count|commit|watch|cursor|lease|close) )/, 'optional'],
 ]

@@ -45,7 +45,7 @@ export async function readRequest(
   onAmbiguous: () => void = () => {},
 ): Promise<OutgoingRequest> {
   const { timeoutMs, idempotencyKey, ...init } = options
-  if (typeof (timeoutMs ?? 0) !== 'number' || Number.isNaN(timeoutMs))
+  if (Number.isNaN(timeoutMs))
     refuseArgument(`timeoutMs is ${described(timeoutMs)}`, 'use a number of milliseconds')
   const isRequest = input instanceof Request
   const method = (init.method ?? (isRequest ? input.method : 'GET')).toUpperCase()

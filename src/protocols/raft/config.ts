@@ -1,3 +1,4 @@
+import { checkNames, type Names } from '../../foundation/check-names.ts'
 import type { NodeId } from '../../foundation/ids.ts'
 
 export interface RaftConfig {
@@ -64,3 +65,26 @@ export const raftDefaults = {
   uncommittedBytesMax: 64 << 20,
   durableProgressTimeoutMs: 5_000,
 } as const
+
+const required = { type: 'number', advice: 'pass a number, or spread raftDefaults into the config' } as const
+const configNames: Names<RaftConfig> = {
+  id: { type: 'number', advice: 'pass the id of this node, such as nodeId(1)' },
+  electionTimeoutMs: required,
+  heartbeatIntervalMs: required,
+  alignsHeartbeats: 'boolean',
+  slowsIdleHeartbeats: 'boolean',
+  hedgeIntervalMs: 'number',
+  appendBytesMax: required,
+  inflightMessagesMax: required,
+  inflightBytesMax: required,
+  uncommittedBytesMax: required,
+  durableProgressTimeoutMs: required,
+  random: { type: 'function', advice: 'pass a function such as Math.random' },
+  appointed: 'object',
+}
+
+/** Throws `invalid` for a setting that is unknown, missing or of the wrong type. */
+export function checkConfig(config: RaftConfig): void {
+  const omitted = Object.fromEntries(Object.keys(configNames).map((name) => [name, undefined]))
+  checkNames('the config of Raft', { ...omitted, ...config }, configNames)
+}

@@ -6,7 +6,7 @@ import { mark } from '../../foundation/marks.ts'
 import type { ArchiveLimits, CatchUpEffect, CatchUpEvent, PathState } from './catch-up-protocol.ts'
 import { Compaction } from './compaction.ts'
 import { isJoint } from './confchange/changer.ts'
-import type { RaftConfig } from './config.ts'
+import { checkConfig, type RaftConfig } from './config.ts'
 import { Core, type RestoredState } from './core.ts'
 import type { Effect, Role } from './effect.ts'
 import { Election } from './election.ts'
@@ -80,6 +80,8 @@ export class Raft {
   #reportedCommitIndex: number
 
   constructor(config: RaftConfig, restored: RestoredState) {
+    // The config of `HostedRaft` also has the settings of its host.
+    if (new.target === Raft) checkConfig(config)
     const log = new RaftLog(restored.log.base, restored.log.entries)
     const core = new Core(config, restored, log)
     this.#core = core

@@ -33,7 +33,7 @@ export function readOptionsParameters(root: string): OptionsParameter[] {
         const declared = checker.getTypeOfSymbol(parameter)
         const isOptions =
           OPTIONS_NAME.test(parameter.name) ||
-          /^(\w*Options|KeyspacePart)\b/.test(checker.typeToString(declared))
+          /^(\w*Options|KeyspacePart|RaftConfig|ServiceRequest)\b/.test(checker.typeToString(declared))
         if (!isOptions) continue
         const properties = alternativesOf(checker, declared).flatMap((each) =>
           checker.getPropertiesOfType(each),
