@@ -3,6 +3,8 @@ import type { EventLog } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import type { ReadKey } from '../transaction/participant.ts'
 import { isEventStore } from './event-store-topic.ts'
@@ -14,7 +16,7 @@ import type { TopicContext } from './topic-context.ts'
 // Each process decides with its `events` option whether topics are in the store or in an external log. These checks
 // detect processes that disagree, and offsets that belong to another log.
 
-export type Located = Pick<TopicContext, 'store' | 'log' | 'runtime'>
+export type Located = Pick<TopicContext, 'store' | 'log' | 'runtime' | 'monitor'>
 
 const RECHECK_MS = 60_000
 /** How long a transaction waits for a read on another connection. */
@@ -58,11 +60,23 @@ export function checkLocation(context: Located, topic: string, read?: ReadKey): 
     )
   }
   postpone()
-  // Kafka must not depend on the store, and a consumer's role does not cover the marker. A later call repeats this.
-  if (!isStored) store.put(externalMarkerKey(topic), utf8('')).catch(() => undefined)
+  // Kafka must not depend on the store, so nothing waits for the marker. A later call repeats the write.
+  if (!isStored)
+    store.put(externalMarkerKey(topic), utf8('')).catch((err: unknown) => reportUnmarked(context, topic, err))
   else
     refuseIfMarked(get, topic).catch((error: unknown) => hasCode(error, 'invalid') && dueAtMs.delete(topic))
   return undefined
+}
+
+function reportUnmarked(context: Located, topic: string, err: unknown): void {
+  // A consumer's role does not cover the marker, and a client may close right after its publish.
+  if (hasCode(err, 'forbidden') || hasCode(err, 'closed')) return
+  const where = `topic ${topic}`
+  logOf(context).warnOnce(
+    { event: 'retrying', where, err },
+    `${where}: could not record in the store that the topic is in Kafka, so a process without "events" is not refused yet. A call after a minute retries it: ${errorText(err)}`,
+    `unmarked ${topic}`,
+  )
 }
 
 const outsideOr =
