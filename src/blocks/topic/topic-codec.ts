@@ -7,9 +7,12 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { errorText } from '../core/error-text.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
-import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+import { encodeJson, jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 
 type Decode = (bytes: Uint8Array) => unknown
+
+/** Receives the size of an event's data. Without a schema, that happens before the encoding call returns. */
+export type OnSize = (sizeBytes: number) => void
 
 /** The data of a Kafka tombstone. */
 const NULL = utf8('null')
@@ -69,22 +72,24 @@ export class TopicCodec<Data> {
     return schema === undefined ? stored : readBySchema(schema, stored)
   }
 
-  readonly write = async (data: Data): Promise<Uint8Array> => {
-    const bytes = await this.#codec.encode(data)
+  readonly write = async (data: Data, onSize?: OnSize): Promise<Uint8Array> => {
+    const isPlain = onSize !== undefined && this.schema === undefined
+    const bytes = isPlain ? encodeJson(data) : await this.#codec.encode(data)
     checkEventSize(bytes.length)
+    onSize?.(bytes.length)
     return bytes
   }
 
   /** Encodes the data of a new event. If the topic has no key function, the event's `id` is its key. */
-  async writeWithKey(data: Data, id: string): Promise<Pick<NewEvent, 'key' | 'data'>> {
+  async writeWithKey(data: Data, id: string, onSize?: OnSize): Promise<Pick<NewEvent, 'key' | 'data'>> {
     const keyOf = this.#keyOf
     if (keyOf === undefined || this.schema === undefined) {
       const key = keyOf === undefined ? id : keyOf(data)
       checkEventKey(key)
-      return { key, data: await this.write(data) }
+      return { key, data: await this.write(data, onSize) }
     }
     const providedKey = outcomeOf(() => keyOf(data))
-    const bytes = await this.write(data)
+    const bytes = await this.write(data, onSize)
     return { key: await this.#storedKey(bytes, providedKey), data: bytes }
   }
 

@@ -24,6 +24,8 @@ export interface Participant<Data = unknown, Options = unknown> {
 export interface Staging {
   /** Returns the attempt's only instance of this class, and creates it on first use. */
   writeSet<Writes extends WriteSet>(type: WriteSetClass<Writes>): Writes
+  /** Counts the data of an event that the commit is certain to contain. */
+  countEventData(sizeBytes: number): void
 }
 
 /**

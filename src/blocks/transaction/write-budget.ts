@@ -3,6 +3,9 @@ import { limits, refuseCommitSize } from '../../ports/key-value/limits.ts'
 /** Bounds the memory of adds that repeat a few keys, and so would fit into a commit. */
 const CREATIONS_MAX = 10_000
 
+/** A stored event has at least this much besides its data: its time, id and key. */
+const EVENT_METADATA_BYTES_MIN = 8
+
 /** The options by which several adds or starts can become one write. */
 interface Deduplication {
   readonly id?: unknown
@@ -18,7 +21,8 @@ interface Deduplication {
 export class WriteBudget {
   #writes = 0
   #creations = 0
-  /** Each of these takes one comparison, whether or not its job or run exists already. */
+  #eventBytes = 0
+  /** Each of these takes one comparison, whether or not its job, run or event exists already. */
   #deduplicated: Set<string> | undefined
 
   /** Counts a key that the attempt writes for the first time. */
@@ -34,7 +38,17 @@ export class WriteBudget {
     this.#creations++
     if (key === undefined) this.#writes++
     else (this.#deduplicated ??= new Set()).add(`${name} ${String(key)}`)
-    this.check()
+  }
+
+  /** Counts an event. Those without an idempotency key share an operation, so only their size is limited. */
+  addEvent(topic: string, options: unknown): void {
+    const { idempotencyKey } = (options ?? {}) as Deduplication
+    if (idempotencyKey === undefined) this.#eventBytes += EVENT_METADATA_BYTES_MIN
+    else (this.#deduplicated ??= new Set()).add(`${topic}\0${String(idempotencyKey)}`)
+  }
+
+  addEventData(sizeBytes: number): void {
+    this.#eventBytes += sizeBytes
   }
 
   /** The commit calls this too, so that a function that catches the error cannot commit a part of its writes. */
@@ -42,7 +56,12 @@ export class WriteBudget {
     const advice = 'write them in several transactions'
     const max = limits.commitOperationsMax
     if (this.#writes > max || (this.#deduplicated?.size ?? 0) > max)
-      refuseCommitSize(`the transaction writes more than ${max} keys, jobs or runs`, advice)
+      refuseCommitSize(
+        `the transaction writes more than ${max} keys, jobs, runs or events with idempotency keys`,
+        advice,
+      )
+    if (this.#eventBytes > limits.commitBytesMax)
+      refuseCommitSize(`the events of the transaction have more than ${limits.commitBytesMax} bytes`, advice)
     if (this.#creations > CREATIONS_MAX)
       refuseCommitSize(`the transaction repeats its jobs or runs more than ${CREATIONS_MAX} times`, advice)
   }
