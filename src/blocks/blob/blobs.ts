@@ -25,6 +25,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { errorText } from '../core/error-text.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
+import { unlessTransformed } from '../core/replacement.ts'
 import { readPage, readPages } from '../core/rows/read-pages.ts'
 import {
   type AnyKeyspaceSettings,
@@ -33,7 +34,7 @@ import {
   settingsOf,
 } from '../keyspace/create-keyspace.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
-import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+import { jsonCodec, rewritableCodec, type ValueCodec } from '../keyspace/value-codec.ts'
 import { BlobRows, kindOf, type Manifest, parseManifest, parseOwner } from './blob-rows.ts'
 import type {
   BlobInfo,
@@ -274,7 +275,12 @@ export class Blobs<Metadata = unknown, SchemaInput = never> {
 
   async #serialize(metadata: unknown): Promise<unknown> {
     if (metadata === undefined) return undefined
-    const bytes = await this.#codec.encode(metadata as Metadata)
+    const { schema } = this.#codec
+    const bytes = await unlessTransformed(
+      this.#codec.encode(metadata as Metadata),
+      schema && rewritableCodec(schema).encode(metadata as Metadata),
+      { call: 'blobs.put', advice: 'transform the metadata before the call, and not in the schema' },
+    )
     if (bytes.length > METADATA_BYTES_MAX)
       refuseArgument(`the metadata has ${bytes.length} bytes`, `at most ${METADATA_BYTES_MAX} are allowed`)
     return this.#codec.decode(bytes)

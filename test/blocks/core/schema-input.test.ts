@@ -8,6 +8,8 @@ const schema = z.object({
   tenant: z.string().toLowerCase().default('main'),
   cents: z.string().transform((euros) => 100 * Number(euros)),
 })
+/** A write that replaces a value needs a schema that reads back its output. */
+const rewritable = schema.extend({ cents: z.union([z.number(), schema.shape.cents]) })
 type Bill = z.output<typeof schema>
 
 const input = { to: 'ann', cents: '2' }
@@ -15,7 +17,7 @@ const output: Bill = { to: 'ann', tenant: 'main', cents: 200 }
 
 test('every way to add a job takes the input of the schema, and the handler gets its output', async () => {
   await using dure = await testDure()
-  const bills = dure.queue('bills', { schema })
+  const bills = dure.queue('bills', { schema: rewritable })
   await bills.add(input)
   await bills.addMany([input], {
     idempotencyKey: (data) => {
@@ -59,10 +61,8 @@ test('every way to start a saga takes the input of the schema', async () => {
 
 test('keyspaces, caches and blobs take the input of the schema, and return its output', async () => {
   await using dure = await testDure()
-  // A keyspace must be able to read back its output.
-  const cents = z.union([z.number(), schema.shape.cents])
   const bills = dure.keyspace('bills', {
-    schema: schema.extend({ cents }),
+    schema: rewritable,
     indexes: { tenant: { by: ({ tenant }) => tenant } },
   })
   await bills.put('a', input)
@@ -71,13 +71,14 @@ test('keyspaces, caches and blobs take the input of the schema, and return its o
     tx.put(bills, 'c', input)
     return tx.get(bills, 'c')
   })
-  const cache = dure.cache('bills', { schema, ttlMs: 60_000 })
+  const cache = dure.cache('bills', { schema: rewritable, ttlMs: 60_000 })
   await cache.set('a', input)
   const values = [
     ...[own, ...(await bills.getMany(['a', 'b', 'c']))].map(({ value }) => value),
     await cache.get('a'),
-    await cache.getOrCompute('b', () => input),
-    (await dure.blobs('bills', { schema }).put('a', new Uint8Array(1), { metadata: input })).metadata,
+    await dure.cache('computed', { schema, ttlMs: 60_000 }).getOrCompute('b', () => input),
+    (await dure.blobs('bills', { schema: rewritable }).put('a', new Uint8Array(1), { metadata: input }))
+      .metadata,
   ]
   expectTypeOf(values).toEqualTypeOf<(Bill | undefined)[]>()
   expect(values).toEqual(Array(7).fill(output))

@@ -10,6 +10,9 @@ import type {
 } from '../../../../ports/key-value/key-value-store.ts'
 import { callNames } from '../../../../ports/key-value/names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../../core/dead-letter.ts'
+import { unlessTransformed } from '../../../core/replacement.ts'
+import type { StandardSchema } from '../../../keyspace/standard-schema.ts'
+import { rewritableCodec } from '../../../keyspace/value-codec.ts'
 import { withVersionOf } from '../../event-store-topic.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
 import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './stored-dead-letter.ts'
@@ -42,6 +45,13 @@ export interface EventCodec<Data> {
   /** Decodes the data, and validates it against the topic's schema. */
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
   readonly write: (data: Data) => Promise<Uint8Array>
+  readonly schema?: StandardSchema<Data> | undefined
+}
+
+const IN_REPLAY = {
+  call: 'replay',
+  advice:
+    'correct the dead letter through dure.topic(name) without a schema, which shows the data as it is stored',
 }
 
 export async function* deadLetters<Data>(
@@ -70,7 +80,7 @@ export const requeueIn =
 export async function toDeadEvent<Data>(
   store: KeyValueStore,
   row: StoredRow,
-  { read, write }: EventCodec<Data>,
+  { read, write, schema }: EventCodec<Data>,
   requeue: (letter: StoredDeadLetter) => Operation,
 ): Promise<DeadEvent<Data>> {
   const deadLetter = decodeDeadLetter(row)
@@ -79,6 +89,17 @@ export async function toDeadEvent<Data>(
   const { key: rowKey, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
+  // Data that cannot be read is shown as it is stored, so a correction of it has not been transformed.
+  let isOutput = false
+  const readOutput = async (bytes: Uint8Array): Promise<Data> => {
+    const output = await read(bytes)
+    isOutput = true
+    return output
+  }
+  const encode = (data: Data): Promise<Uint8Array> =>
+    isOutput && schema !== undefined
+      ? unlessTransformed(write(data), rewritableCodec(schema).encode(data), IN_REPLAY)
+      : write(data)
   const dead: DeadEvent<Data> = {
     id,
     key,
@@ -88,7 +109,7 @@ export async function toDeadEvent<Data>(
     error,
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),
     // If the data cannot be decoded, the dead letter's `error` says why.
-    data: isTruncated ? (text(event.data) as Data) : await readDeadLetterData(event.data, read),
+    data: isTruncated ? (text(event.data) as Data) : await readDeadLetterData(event.data, readOutput),
     ...(isTruncated && { isTruncated }),
     ...forwardableHeaders(event),
     publishedAtMs: timeMs,
@@ -103,7 +124,7 @@ export async function toDeadEvent<Data>(
           : {
               ...deadLetter,
               isTruncated: undefined,
-              event: { ...event, data: await withVersionOf(event.data, await write(replacement)) },
+              event: { ...event, data: await withVersionOf(event.data, await encode(replacement)) },
             }
       return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
