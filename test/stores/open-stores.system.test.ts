@@ -5,6 +5,7 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import { migrate } from 'drizzle-orm/node-postgres/migrator'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { listenerLockSql } from '../../src/engines/postgres/schema/offers.ts'
 import { openStores } from '../../src/entries/postgres.ts'
 import { ask } from '../support/servers/ask.ts'
 import { createServers, homesOf, keyOf, openTestStores, setup } from '../support/servers/open-test-stores.ts'
@@ -41,6 +42,24 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     expect(found).toEqual(two!.all.map((store) => (store === two!.storeOf('acme') ? 'gold' : undefined)))
     for (const key of [undefined, '', Number.NaN, {}])
       expect(() => one!.on(key as never)).toThrow('the key is')
+  })
+
+  test('the listening stores of a process hold one lock, which shows that each is alive', async () => {
+    const servers = await createServers(server.url, 'a')
+    const stores = await openTestStores(servers, { count: 3 })
+    await stores.each(({ mails }) => mails.work(() => {}))
+    const query = async (sql: string) => (await stores.all[0]!.transaction((tx) => tx.query(sql))).rows
+    const watchers = await query(
+      `select oid::regclass::text as name from pg_class where relname = 'watcher' and relkind = 'r'`,
+    )
+    expect(watchers).toHaveLength(3)
+    for (const { name } of watchers) {
+      const sql = `select bool_or(pg_try_advisory_xact_lock(${listenerLockSql('channel')})) as is_dead from ${name}`
+      await vi.waitFor(async () => expect(await query(sql)).toEqual([{ is_dead: false }]), 10_000)
+    }
+    const held = `select count(*)::int from pg_locks join pg_stat_activity using (pid)
+      where locktype = 'advisory' and datname = current_database() and state = 'idle'`
+    await vi.waitFor(async () => expect(await query(held)).toEqual([{ count: 1 }]))
   })
 
   test('a process whose options contradict the stores is refused', async () => {

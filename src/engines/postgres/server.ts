@@ -36,6 +36,8 @@ export interface Server {
   connect(): Promise<Client>
   /** Like `connect`, for notifications. Other stores may share the connection, and any of them may end it. */
   connectShared?(): Promise<Client>
+  /** The same object for all stores that may share that connection. */
+  readonly sharedBy?: object
   /** Polls for expired rows in one statement with other stores. Returns undefined if the store must poll separately. */
   pollShared?(schemaName: string, client: string): Promise<ExpiryPoll | undefined>
   /** Called after a failure, because the store may now be elsewhere. */

@@ -26,7 +26,7 @@ export interface ListenerEvents {
 
 /** The one connection on which a store receives notifications, on a channel of its own. */
 export class Listener {
-  readonly channel = `dure_${randomUUID().replaceAll('-', '')}`
+  readonly channel: string
   readonly #connections: Connections
   readonly #events: ListenerEvents
   #client: Client | undefined
@@ -38,6 +38,7 @@ export class Listener {
   constructor(connections: Connections, events: ListenerEvents) {
     this.#connections = connections
     this.#events = events
+    this.channel = newChannel(connections.sharedBy)
   }
 
   get isListening(): boolean {
@@ -141,6 +142,16 @@ export class Listener {
     return true
   }
 }
+
+const sharedNames = new WeakMap<object, string>()
+const randomHex = (): string => randomUUID().replaceAll('-', '')
+const newSessionName = (): string => `dure_${randomHex()}`
+
+/** A channel starts with the name of its session; see `listenerLockSql`. PostgreSQL allows 63 bytes. */
+const newChannel = (sharedBy: object | undefined): string =>
+  sharedBy === undefined
+    ? newSessionName()
+    : sharedNames.getOrInsertComputed(sharedBy, newSessionName) + randomHex().slice(-24)
 
 async function within<Value>(call: Call, pending: Promise<Value>): Promise<Value> {
   const ended = await call.waitForShared(pending)

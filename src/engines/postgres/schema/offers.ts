@@ -16,8 +16,15 @@ export const OFFER_MS = 100
 const WATERMARK_INTERVAL = "interval '1 second'"
 const NEWLINE = bytesSql('\n')
 
-/** The key of an advisory lock that a client's listening session shares for as long as it lasts. */
-export const listenerLockSql = (channel: string): string => `hashtextextended(${channel}, 0)`
+/** The start of a channel's name that identifies its listening session: `dure_` and 32 hex digits. */
+const SESSION_NAME_LENGTH = 37
+
+/**
+ * The key of an advisory lock that a client's listening session shares for as long as it lasts. Stores that listen on one
+ * session have the same key, because a lock for each store and process would fill the server's lock table.
+ */
+export const listenerLockSql = (channel: string): string =>
+  `hashtextextended(left(${channel}, ${SESSION_NAME_LENGTH}), 0)`
 
 /** A subquery for the latest permit of the row `subscriber`, which has the columns `channel` and `id`. */
 export const latestPermitSql = (schema: string, subscriber: string): string =>

@@ -79,6 +79,10 @@ export class StoreHome implements Server {
     return (await this.#locate()).host.connectShared()
   }
 
+  get sharedBy(): object {
+    return this.directory
+  }
+
   async pollShared(schemaName: string, client: string): Promise<ExpiryPoll | undefined> {
     if (this.#locating === undefined || this.#last === undefined) return undefined
     const { host, instance, generation } = this.#last
