@@ -13,6 +13,7 @@ import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
 import { nextMoment } from '../queue/job-id.ts'
 import type { KeyOptions } from '../queue/keys/key-limits.ts'
+import { requireKey } from '../queue/keys/missing-key.ts'
 import { withKey } from '../queue/keys/with-key.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Creation } from '../transaction/creations.ts'
@@ -56,6 +57,7 @@ interface NewSaga {
   readonly parent?: Parent
   /** The key of a child whose saga has no `key` function. */
   readonly inheritedKey?: (() => string | undefined) | undefined
+  readonly staysKeyless?: boolean
   readonly undoOn?: readonly string[] | undefined
   readonly keptKeys?: RunRecord['keptKeys']
 }
@@ -74,9 +76,11 @@ export interface SagaStart extends Creation {
 
 export async function newSaga(
   { context, name, version, schema, keys }: SagaType,
-  { id: givenId, input, key: explicitKey, parent, inheritedKey, undoOn, keptKeys }: NewSaga,
+  { id: givenId, input, key: explicitKey, parent, inheritedKey, staysKeyless, undoOn, keptKeys }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(givenId)
+  // A child has no option for its key, so its worker gives it one.
+  if (parent === undefined) requireKey('saga', name, keys, explicitKey)
   const moment = nextMoment(context.runtime)
   const { data: encoded, group = inheritedKey?.() } = await withKey(
     encodeInput({ name, schema }, input),
@@ -105,6 +109,7 @@ export async function newSaga(
     startedAt,
     dueAt: startedAt,
     ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
+    ...(group === undefined && staysKeyless && { staysKeyless }),
     ...(parent && { parent, owner: parent }),
     ...(undoOn !== undefined && undoOn.length > 0 && { undoOn }),
     ...(keptKeys && { keptKeys }),

@@ -22,6 +22,8 @@ export interface ClaimerOptions extends QueueRef {
   readonly perSecond?: number | undefined
   /** The per-key limits that this worker was started with, or `stored` if it does not know the queue's options. */
   readonly perKey: PerKey | 'stored' | undefined
+  /** Whether scans read the stored limits, which then decide whether a job without a key may run. */
+  readonly scansLimits: boolean
   readonly batches?: Batches | undefined
   /** Whether a due job with a key should stay in the queue for now. Set it only for a worker with a quota. */
   readonly holdsBack?: ((job: StoredJob) => boolean) | undefined

@@ -11,6 +11,8 @@ import {
   rowKey,
   type StoredJob,
 } from '../job-rows.ts'
+import { hasLimits } from '../keys/control-rows.ts'
+import { readLimits } from '../keys/key-limits.ts'
 import type { ClaimerOptions } from './claimer-options.ts'
 import { JobRecovery, sweepWhileRenewed } from './job-recovery.ts'
 import { JobScanner, type ScanResult } from './job-scanner.ts'
@@ -56,6 +58,8 @@ export class QueueScans {
    * scheduling.
    */
   hasKeys = false
+  /** Whether the last scan found stored `perKey` limits. Always false without `scansLimits`. */
+  hasStoredLimits = false
   readonly recovery: JobRecovery
   readonly #context: BlockContext
   readonly #dependencies: ClaimerOptions
@@ -116,16 +120,22 @@ export class QueueScans {
   }
 
   async #scanKeys(limit: number): Promise<readonly [ScanResult | undefined, hasNotices: boolean]> {
-    const { queue } = this.#dependencies
-    const hasRow = async (to: Uint8Array | undefined): Promise<boolean> => {
+    const { queue, scansLimits } = this.#dependencies
+    const hasRow = async (from: Uint8Array, to: Uint8Array | undefined): Promise<boolean> => {
       const options = { limit: 1, pageSize: 1, valueBytesMax: 0 }
-      for await (const _ of this.#context.store.range({ from: rowKey(queue, 'new'), to }, options))
-        return true
+      for await (const _ of this.#context.store.range({ from, to }, options)) return true
       return false
     }
-    this.hasKeys ||= await hasRow(partRange(queue, 'next').to)
+    // The limits sort just before the notices and turns, so a queue without keys pays nothing for this check.
+    this.hasKeys ||= await hasRow(rowKey(queue, scansLimits ? 'limits' : 'new'), partRange(queue, 'next').to)
     if (!this.hasKeys) return [undefined, false]
-    return Promise.all([this.#turns.scan(limit), hasRow(partRange(queue, 'new').to)])
+    const [turns, hasNotices, limits] = await Promise.all([
+      this.#turns.scan(limit),
+      hasRow(rowKey(queue, 'new'), partRange(queue, 'new').to),
+      scansLimits ? readLimits(this.#context, queue) : {},
+    ])
+    this.hasStoredLimits = hasLimits(limits)
+    return [turns, hasNotices]
   }
 
   /**

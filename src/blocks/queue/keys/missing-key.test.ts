@@ -61,3 +61,30 @@ test('without a key function, an add needs a key, and the jobs of bare producers
   await dure.advance(500)
   expect(await queue.count()).toMatchObject({ running: 1, waiting: 1 })
 })
+
+test.for(['before', 'after'])(
+  'a worker without perKey obeys limits that are stored %s it starts',
+  async (when) => {
+    await using dure = await testDure({ logger: recordingLogger(), realWaitMs: 0 })
+    const storeLimits = async () => (await dure.queue('syncs', { perKey }).work(() => {})).close()
+    const queue = dure.queue<number>('syncs')
+    if (when === 'before') await storeLimits()
+    await queue.work(() => dure.sleep(1_000), { concurrency: 10 })
+    await dure.advance(100)
+    if (when === 'after') await storeLimits()
+    await dure.advance(MINUTE)
+    await queue.addMany([1, 2, 3])
+    await dure.advance(500)
+    expect(await queue.count()).toMatchObject({ running: 1, waiting: 2 })
+  },
+)
+
+test('a remote worker without perKey obeys the stored limits', async () => {
+  await using dure = await testDure({ realWaitMs: 0 })
+  await (await dure.queue('syncs', { perKey }).work(() => {})).close()
+  const queue = dure.queue<number>('syncs')
+  await queue.addMany([1, 2, 3])
+  const claiming = queue.remote.claim({ max: 3, waitMs: 1_000 })
+  await dure.advance(1_000)
+  expect(await claiming).toMatchObject([{ key: '(no key)', data: 1 }])
+})

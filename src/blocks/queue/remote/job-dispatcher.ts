@@ -129,13 +129,14 @@ class JobDispatcher {
       where,
       perSecond,
       perKey: 'stored',
+      scansLimits: true,
       slots: this.#slots,
       onMalformed: (rows) => deadLetterMalformed({ context, queue }, rows),
       start: (job) => this.#claimed.push(job),
       beginCheck: () => this.#beginCheck(),
     })
     const onWritten = (key: Uint8Array): void => this.#claimer.noticeWritten(key)
-    this.#handover = new JobHandover(context, { queue, where, parent, onWritten })
+    this.#handover = new JobHandover(context, { queue, where, parent, onWritten, claimer: this.#claimer })
     this.#closable = closable(context, where, { stop: () => this.#stop(), release: () => undefined })
     this.#track(this.#run(parent))
     this.keepRunning()

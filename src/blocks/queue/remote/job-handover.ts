@@ -14,7 +14,7 @@ import type { QueueReader } from '../handle/job-state.ts'
 import { moveToKey, putRunning, unclaim } from '../job-moves.ts'
 import { type Holder, withoutLabel, withoutRun } from '../job-rows.ts'
 import type { KeyOptions } from '../keys/key-limits.ts'
-import { assignsKeys, missingKeyOf } from '../keys/missing-key.ts'
+import { assignsKeys, missingJobKeyOf } from '../keys/missing-key.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease, type StoredLease } from '../remote-lease.ts'
 import { failureCompletion } from '../worker/job-failures.ts'
 import { remoteRules } from './remote-failures.ts'
@@ -39,6 +39,7 @@ interface Dependencies {
   readonly parent: BackgroundTask
   /** Called with the key of each row that a commit has written. */
   readonly onWritten: (key: Uint8Array) => void
+  readonly claimer: { readonly hasStoredLimits: boolean }
 }
 
 /** Passes jobs that this process has claimed to a remote worker, or back to the queue. None of its methods rejects. */
@@ -82,8 +83,8 @@ export class JobHandover {
     try {
       const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
       const data = await reader.read(prepared.data)
-      if (key === undefined && assignsKeys(keys)) {
-        const assigned = await missingKeyOf(reader.queue, keys, { bytes: prepared.data, data })
+      if (key === undefined && (assignsKeys(keys) || this.#dependencies.claimer.hasStoredLimits)) {
+        const assigned = await missingJobKeyOf(reader.queue, keys, { bytes: prepared.data, data })
         if (assigned !== undefined)
           return this.#store(found, { operations: moveToKey(reader.queue, prepared, assigned) })
       }

@@ -83,6 +83,7 @@ async function startChild(
       input,
       parent,
       inheritedKey,
+      staysKeyless: keepsSlot(scheduler, call) || journal.run.staysKeyless === true,
       undoOn: scheduler.undoOn.names,
       keptKeys,
     }),
@@ -127,9 +128,14 @@ async function startChild(
  * A parent frees its slot in a `perKey` limit when it is suspended. Inside a handler it cannot be, and a descendant
  * with the same saga and key would wait for that slot forever.
  */
-function keyForChild({ journal, calls }: StepScheduler, { name, frame }: PendingCall): string | undefined {
-  const keepsSlot = journal.claimed.isLimited && frame.handler !== undefined
-  if (!keepsSlot) return journal.run.group
+function keepsSlot({ journal }: StepScheduler, { frame }: PendingCall): boolean {
+  return journal.claimed.isLimited && frame.handler !== undefined
+}
+
+function keyForChild(scheduler: StepScheduler, call: PendingCall): string | undefined {
+  const { journal, calls } = scheduler
+  const { name } = call
+  if (!keepsSlot(scheduler, call)) return journal.run.group
   calls.warnOnce(
     'key-not-inherited',
     name,

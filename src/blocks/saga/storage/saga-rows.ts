@@ -65,6 +65,8 @@ export interface RunRecord {
   readonly dueAt: number
   /** The saga's fairness key, such as a tenant. Workers serve keys round-robin, within the `perKey` limits. */
   readonly group?: string | undefined
+  /** Set if no worker may give the run a key, because an ancestor waits for it while it holds the slot of its own key. */
+  readonly staysKeyless?: true
   /** The tie-breaker between sagas that have the same fairness key and started in the same millisecond. */
   readonly order?: number | undefined
   /** The names of the steps that the suspended saga is waiting for. The saga resumes at `dueAt` at the latest. */

@@ -136,9 +136,14 @@ export class SagaRunner {
 
   /**
    * Opens the saga's journal, and runs the saga from there. Errors of the store are rethrown for a retry; any other
-   * error marks the saga as stuck.
+   * error marks the saga as stuck. If `moveToKey` resolves with true, it has ended the claim, and the saga does not run.
    */
-  async resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
+  async resume(
+    claimed: ClaimedSaga,
+    attempt: number,
+    known: Journal | undefined,
+    moveToKey?: (journal: Journal) => Promise<boolean>,
+  ): Promise<void> {
     let journal = known
     const resuming = {}
     this.#resuming.set(claimed.id, resuming)
@@ -151,6 +156,7 @@ export class SagaRunner {
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
       this.#open.set(claimed.id, journal)
       journal.stopSignal.throwIfAborted()
+      if (moveToKey !== undefined && (await moveToKey(journal))) return
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
       if (attempt > LOST_CLAIMS_MAX) while (!(await this.#stuck.awaitOperator(journal, reason)));
       // `#runOnce` returns false if the inbox changed before the saga could be released. Replay the saga in that case.

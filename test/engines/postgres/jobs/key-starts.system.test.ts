@@ -70,7 +70,7 @@ describe.runIf(requirePostgres())('keys that start in a claim on PostgreSQL', { 
     const session = new ClaimSession(context)
     const started: ClaimedJob[] = []
     const claimer = new JobClaimer({
-      ...{ context, session, queue, where: queue, perKey: 'stored' },
+      ...{ context, session, queue, where: queue, perKey: 'stored', scansLimits: false },
       slots: new ConcurrencySlots(free),
       onMalformed: async (rows) => void (await Promise.all(rows.map(({ row }) => store.delete(row.key)))),
       start: (job) => started.push(job),
