@@ -21,4 +21,10 @@ export const upgradeEdits: readonly UpgradeEdit[] = [
   { ...addCallerOf, module: 'docs/guides/web-frameworks.md' },
   { ...addCallerOf, module: 'docs/reference/hono.md' },
   { ...addCallerOf, program: 'docs/reference/hono.md' },
+  {
+    step: 'A queue with `perKey` and no `key` function refuses a job without a key.',
+    program: 'docs/reference/saga.md',
+    from: 'perKey: { concurrency: 2 } })',
+    to: 'key: () => undefined, perKey: { concurrency: 2 } })',
+  },
 ]
