@@ -54,6 +54,7 @@ import type { IndexSet } from './indexes/index-set.ts'
 import { IndexedWrites } from './indexes/indexed-writes.ts'
 import { KeyspaceIndex } from './indexes/keyspace-index.ts'
 import { declaredIndexOf, dropUndeclaredIndex, openIndexes } from './indexes/open-indexes.ts'
+import type { UniqueGuard } from './indexes/unique-guard.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { keyspaceReads, keyspaceWrites } from './keyspace-calls.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
@@ -92,6 +93,8 @@ export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
   /** Undefined if the keyspace declares no indexes. */
   readonly indexes: IndexSet | undefined
+  /** Checks the puts of a keyspace that declares no indexes. */
+  readonly guard: UniqueGuard | undefined
   /** The schema of values that are stored as JSON. */
   readonly schema: StandardSchema<Value> | undefined
   key(key: string): Uint8Array
@@ -130,6 +133,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   readonly #readKind: AdmittedKind
   readonly #writeKind: AdmittedKind
   readonly #indexes: IndexSet | undefined
+  readonly #guard: UniqueGuard | undefined
   /** The target of writes: the store itself, or a wrapper that also updates the indexes if the keyspace has any. */
   readonly #writes: Pick<KeyValueStore, 'put' | 'delete' | 'commit'>
 
@@ -157,13 +161,12 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     this.#context = context
     this.#readKind = keyspaceReads(name)
     this.#writeKind = keyspaceWrites(name)
-    this.#indexes =
-      options.indexes === undefined
-        ? undefined
-        : openIndexes(context, name, options.indexes, {
-            read: (key, bytes) => this.#decodeOrThrow(key, bytes),
-            readWithoutSchema: (bytes) => this.#codec.decode(bytes),
-          })
+    const { set, guard } = openIndexes(context, name, options, {
+      read: (key, bytes) => this.#decodeOrThrow(key, bytes),
+      readWithoutSchema: (bytes) => this.#codec.decode(bytes),
+    })
+    this.#indexes = set
+    this.#guard = guard
     this.#writes = this.#indexes === undefined ? store : new IndexedWrites(this.#indexes)
   }
 
@@ -223,7 +226,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       : this.#encode(stored, value, call?.ifVersion, call as SqlCallOptions)
     const send = (bytes: Uint8Array, left: typeof call): Promise<Written> =>
       this.#inSpan('put', () =>
-        this.#admit(this.#writeKind, left, (rest) =>
+        this.#admitWrite({ hasPut: true, tx: options?.tx }, left, (rest) =>
           this.#context === undefined || this.#indexes !== undefined
             ? this.#writes.put(stored, bytes, rest)
             : putInBurst(this.#context, this.#writeKind, { key: stored, value: bytes }, rest),
@@ -292,7 +295,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       const stored = this.#key(key)
       const call = this.#writeOptions(options)
       const send = (request: Uint8Array, left: typeof call): Promise<Deleted> =>
-        this.#admit(this.#writeKind, left, (rest) => this.#writes.delete(request, rest))
+        this.#admitWrite({ hasPut: false, tx: options?.tx }, left, (rest) =>
+          this.#writes.delete(request, rest),
+        )
       return this.#inOrder({
         keyspace: this.name,
         key,
@@ -459,8 +464,9 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
         changes.operations.map((each) => this.#operation(each, versionOf(each.key), call as SqlCallOptions)),
       ),
     }
+    const hasPut = transaction.operations.some(({ kind }) => kind === 'put')
     return this.#inSpan('commit', () =>
-      this.#admit(this.#writeKind, call, (left) => this.#writes.commit(transaction, left)),
+      this.#admitWrite({ hasPut, tx: options?.tx }, call, (left) => this.#writes.commit(transaction, left)),
     )
   }
 
@@ -469,6 +475,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     this.#handle ??= {
       store: this.#store,
       indexes: this.#indexes,
+      guard: this.#guard,
       schema: this.#jsonSchema,
       key: (key) => this.#key(key),
       nameOf: (stored) => decodeKey(stored).key,
@@ -510,6 +517,15 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     send: (options: Options) => Promise<Result>,
   ): Promise<Result> {
     return this.#context === undefined ? send(options) : admit(this.#context, kind, options, send)
+  }
+
+  #admitWrite<Options extends CallOptions | undefined, Result>(
+    write: Parameters<UniqueGuard['send']>[0],
+    options: Options,
+    send: (options: Options) => Promise<Result>,
+  ): Promise<Result> {
+    const guard = this.#guard
+    return this.#admit(this.#writeKind, options, guard ? (left) => guard.send(write, left, send) : send)
   }
 
   /** Adds a span to the current trace. A single read or write does not start a trace. */

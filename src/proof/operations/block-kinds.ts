@@ -245,7 +245,10 @@ const secondaryIndex: DataKind = {
   title: 'secondary index',
   create: ({ dure }, name) => indexedOf(dure, name).index('id').ready({ timeoutMs: CREATE_TIMEOUT_MS }),
   write: ({ dure }, name, id) =>
-    (id % 2 === 0 ? indexedOf(dure, name) : dure.keyspace<number>(name)).put(`${id}`, id),
+    (id % 2 === 0 ? indexedOf(dure, name) : dure.keyspace<number>(name, { allowDuplicates: ['id'] })).put(
+      `${id}`,
+      id,
+    ),
   has: async ({ dure }, name, id) => (await indexedOf(dure, name).index('id').get(id)).key === `${id}`,
 }
 

@@ -66,7 +66,7 @@ async function seed(dure: Dure) {
   await answersOf(dure).set('a', 42)
   await usersOf(dure).put('ann', 'ann@example.com')
   // This writer does not know the index.
-  await dure.keyspace('users').put('bob', 'bob@example.com')
+  await dure.keyspace('users', { allowDuplicates: ['email'] }).put('bob', 'bob@example.com')
   await dure.queue('mails').add('hello')
   await dure.blobs('models').put('a', first, { ttlMs: DAY_MS / 2 })
   await dure.topic('clicks').publish(1)

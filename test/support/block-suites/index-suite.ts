@@ -28,7 +28,7 @@ async function indexRowCount(dure: Dure, keyspace: string, kind = ''): Promise<n
 export function indexSuite(clients: () => readonly [Dure, Dure]): void {
   const open = (name: string, client = 0) =>
     clients()[client]!.keyspace<User>(name, { indexes: { email, age } })
-  const plain = (name: string) => clients()[1].keyspace<User>(name)
+  const plain = (name: string) => clients()[1].keyspace<User>(name, { allowDuplicates: ['email'] })
 
   describe('indexes', () => {
     test('put, delete and commit maintain the entries, and pages follow the index', async () => {
@@ -116,6 +116,20 @@ export function indexSuite(clients: () => readonly [Dure, Dure]): void {
       expect(await keysOf(users.index('age').list())).toEqual(['e', 'a'])
       await plain('ix-foreign').put('f', { email: 'b@x', age: 6 })
       await expect(users.index('email').get('b@x')).rejects.toThrow('the keys "e" and "f" both have')
+    })
+
+    test('a program that does not declare a unique index cannot put', async () => {
+      const [dure] = clients()
+      const value = { email: 'a@x', age: 1 }
+      await open('ix-undeclared').put('a', value)
+      for (const options of [{ indexes: { age } }, {}]) {
+        const users = dure.keyspace<User>('ix-undeclared', options)
+        for (const write of [
+          () => users.put('b', value),
+          () => dure.transact((tx) => tx.put(users, 'b', value)),
+        ])
+          await expect(write()).rejects.toThrow('does not declare the unique index email')
+      }
     })
 
     test('an index is built while rows are written, rebuilt, and dropped', async () => {

@@ -13,6 +13,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { settingsOf } from '../create-keyspace.ts'
+import { DefinitionsCache } from './definitions-cache.ts'
 import type { IndexCall } from './index-call.ts'
 import { type DeclaredIndex, INDEXES_MAX } from './index-definition.ts'
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
@@ -78,7 +79,7 @@ export const decodeIndexes = (stored: Stored): readonly StoredIndex[] =>
  * a conflict with another process.
  */
 export async function writeCatalog(
-  { context, layout }: IndexedKeyspace,
+  { context, layout, name: keyspace }: IndexedKeyspace,
   before: Catalog,
   change: { indexes: readonly StoredIndex[]; changed: readonly string[]; ranges?: RangeComparison[] },
   call: IndexCall,
@@ -92,8 +93,22 @@ export async function writeCatalog(
     ...changed.map((name) => ({ kind: 'delete' as const, key: layout.progress(name) })),
   ]
   const transaction = { comparisons: [before.comparison], ranges, operations }
-  return (await context.store.commit(transaction, call.options())).committed
+  try {
+    return (await context.store.commit(transaction, call.options())).committed
+  } finally {
+    DefinitionsCache.of(context.store).forget(keyspace)
+  }
 }
+
+/** The names of the indexes whose uniqueness is enforced. */
+export const uniqueNames = (stored: readonly StoredIndex[]): string[] =>
+  stored.filter(({ unique, state }) => unique && state !== 'dropping').map(({ name }) => name)
+
+export const undeclaredError = (keyspace: string, index: string): DureError =>
+  new DureError(
+    'unsupported',
+    `keyspace ${keyspace}: cannot check that a write is unique, because this handle does not declare the unique index ${index}: add it to \`indexes\`, or remove it with dropIndex('${index}'); during a deploy that adds or removes it, open the keyspace with allowDuplicates: ['${index}']`,
+  )
 
 export function outdatedError(
   space: IndexedKeyspace,
@@ -177,8 +192,8 @@ export async function requirePlainKeyspace(
   )
 }
 
-function warnOfUndeclared({ context, where, declared }: IndexedKeyspace, { unknown }: Catalog): void {
-  for (const index of unknown.filter((name) => !declared.has(name))) {
+function warnOfUndeclared({ context, where, declared }: IndexedKeyspace, catalog: Catalog): void {
+  for (const index of catalog.unknown.filter((name) => !declared.has(name) && !catalog.find(name)!.unique)) {
     logOf(context).warnOnce(
       { event: 'undeclared-index', where, index },
       `${where} has the index ${index}, which this process does not declare, so its writes leave work for the readers of that index: declare it, or remove it with dropIndex('${index}')`,

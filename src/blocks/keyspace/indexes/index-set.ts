@@ -146,9 +146,13 @@ export class IndexSet {
   }
 }
 
+/** Whether the store can have indexes. */
+export const tracksChanges = (store: KeyValueStore): boolean =>
+  store.guarantees.changeTracking === true || store.syncChangeMarks !== undefined
+
 function requireChangeTracking({ context, where }: IndexedKeyspace): void {
-  const { engine, changeTracking } = context.store.guarantees
-  if (changeTracking === true || context.store.syncChangeMarks !== undefined) return
+  if (tracksChanges(context.store)) return
+  const { engine } = context.store.guarantees
   throw new DureError(
     'unsupported',
     `${where} declares indexes, but the engine ${engine} cannot track the writes of other programs: use a directory, a cluster, PostgreSQL or etcd`,

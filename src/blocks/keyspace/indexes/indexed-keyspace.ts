@@ -14,6 +14,8 @@ export interface IndexedKeyspace {
   readonly where: string
   readonly layout: IndexLayout
   readonly declared: ReadonlyMap<string, DeclaredIndex>
+  /** The undeclared unique indexes that writes may bypass. */
+  readonly allowDuplicates: readonly string[]
   /** Decodes a stored value, or throws `corrupt`. */
   read(key: string, bytes: Uint8Array): unknown
   readWithoutSchema(bytes: Uint8Array): unknown

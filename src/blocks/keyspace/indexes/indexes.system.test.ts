@@ -23,7 +23,7 @@ async function setUp() {
   return {
     dure,
     events,
-    plain: dure.keyspace<Item>('items'),
+    plain: dure.keyspace<Item>('items', { allowDuplicates: ['code'] }),
     items: dure.keyspace<Item>('items', { indexes }),
   }
 }
@@ -412,7 +412,7 @@ test.for([
 ] as const)('a busy writer that declares %s does not block writes to a unique index', async ([, options]) => {
   const { dure, items } = await setUp()
   await items.put('first', { n: 0, code: 'first' })
-  const foreign = dure.keyspace<Item>('items', options)
+  const foreign = dure.keyspace<Item>('items', { ...options, allowDuplicates: ['code'] })
   let n = 0
   // The row `hot` changes before every commit, so its repair always conflicts.
   await foreign.put('hot', { n, code: 'hot' })

@@ -204,9 +204,14 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     checkCallOptions('index.ready', options)
     const { space } = this.#set
     const call = new IndexCall(space.context, space.where, options)
-    const repair = new Repair(space, await this.#readyCatalog(call), call)
-    await repair.foreignWrites([this.#index])
-    await repair.allSkippedRows(this.#index)
+    let catalog: Catalog
+    // Repairs fail when the definitions change, and an unrepaired row would hide its duplicate.
+    do {
+      catalog = await this.#readyCatalog(call)
+      const repair = new Repair(space, catalog, call)
+      await repair.foreignWrites([this.#index])
+      await repair.allSkippedRows(this.#index)
+    } while (!(await isCurrent(catalog, call)))
     if (this.#index.unique) await new Duplicates(space, this.#index, call).requireNone()
   }
 

@@ -9,22 +9,38 @@ import { dropIndex } from './build.ts'
 import { IndexCall } from './index-call.ts'
 import { type DeclaredIndex, declaredIndexes } from './index-definition.ts'
 import { IndexLayout } from './index-layout.ts'
-import { IndexSet } from './index-set.ts'
+import { IndexSet, tracksChanges } from './index-set.ts'
 import type { IndexedKeyspace } from './indexed-keyspace.ts'
+import { UniqueGuard } from './unique-guard.ts'
 
 type Readers = Pick<IndexedKeyspace, 'read' | 'readWithoutSchema'>
 
-/** Validates the option `indexes` of a keyspace. Returns undefined if it declares none. */
+/**
+ * Validates the index options of a keyspace. Returns its indexes, or the guard for its writes if it declares none and
+ * the store can have some.
+ */
 export function openIndexes(
   context: BlockContext | undefined,
   keyspace: string,
-  definitions: unknown,
+  { indexes, allowDuplicates = [] }: { readonly indexes?: unknown; readonly allowDuplicates?: unknown },
   readers: Readers,
-): IndexSet | undefined {
-  const declared = declaredIndexes(definitions)
-  return declared.size === 0
-    ? undefined
-    : new IndexSet({ ...spaceOf(context, keyspace), declared, ...readers })
+): { readonly set?: IndexSet; readonly guard?: UniqueGuard } {
+  const declared = indexes === undefined ? undefined : declaredIndexes(indexes)
+  if (!Array.isArray(allowDuplicates) || allowDuplicates.some((name) => typeof name !== 'string'))
+    refuseArgument(
+      `allowDuplicates is ${described(allowDuplicates)}`,
+      "pass the names of unique indexes, such as ['email']",
+    )
+  const both = allowDuplicates.find((name) => declared?.has(name))
+  if (both !== undefined)
+    refuseArgument(
+      `keyspace ${keyspace} has ${both} in both \`indexes\` and \`allowDuplicates\``,
+      'remove it from one of them',
+    )
+  if (declared !== undefined && declared.size > 0)
+    return { set: new IndexSet({ ...spaceOf(context, keyspace), declared, allowDuplicates, ...readers }) }
+  if (context === undefined || !tracksChanges(context.store)) return {}
+  return { guard: new UniqueGuard(context, keyspace, allowDuplicates) }
 }
 
 export function declaredIndexOf(set: IndexSet | undefined, keyspace: string, name: unknown): DeclaredIndex {
@@ -54,14 +70,20 @@ export async function dropUndeclaredIndex(
     refuseArgument(found, 'remove it from `indexes` first; to rebuild it, raise its `version` instead')
   }
   // Dropping an index decodes no rows.
-  const space = { ...spaceOf(context, keyspace), declared: new Map(), read() {}, readWithoutSchema() {} }
+  const space = {
+    ...spaceOf(context, keyspace),
+    declared: new Map(),
+    allowDuplicates: [],
+    read() {},
+    readWithoutSchema() {},
+  }
   return dropIndex(space, name, new IndexCall(space.context, space.where, options))
 }
 
 function spaceOf(
   context: BlockContext | undefined,
   name: string,
-): Omit<IndexedKeyspace, 'declared' | keyof Readers> {
+): Omit<IndexedKeyspace, 'declared' | 'allowDuplicates' | keyof Readers> {
   const where = `keyspace ${name}`
   if (context === undefined)
     refuseArgument(`${where} was made with \`new Keyspace\`, which has no indexes`, 'use `dure.keyspace`')

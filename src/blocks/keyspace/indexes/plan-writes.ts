@@ -12,7 +12,7 @@ import { limits, refuseArgument, refuseCommitSize } from '../../../ports/key-val
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { finishDrop } from './build.ts'
-import { type Catalog, outdatedError } from './catalog.ts'
+import { type Catalog, outdatedError, undeclaredError, uniqueNames } from './catalog.ts'
 import type { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import {
@@ -139,7 +139,7 @@ export class WritePlanner {
   async assumingInsert(): Promise<IndexChanges> {
     const catalog = await this.#catalog()
     const { slots, claims } = this.#slots(catalog)
-    if (claims.some(({ index }) => !catalog.isReady(index)) || this.#unenforceable(catalog) !== undefined)
+    if (claims.some(({ index }) => !catalog.isReady(index)) || !this.#canEnforce(catalog))
       return this.afterReading(false)
     if (claims.length > 0)
       await this.#space.context.store.syncChangeMarks?.(this.#space.name, this.#call.options())
@@ -163,7 +163,7 @@ export class WritePlanner {
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
     for (let catalog = await this.#catalog(); ;) {
-      if (this.#unenforceable(catalog) !== undefined) {
+      if (!this.#canEnforce(catalog)) {
         catalog = await this.#restoreEnforcement()
         continue
       }
@@ -235,9 +235,18 @@ export class WritePlanner {
     return { ...prefixRange(layout.entry(slot)), rows: held }
   }
 
+  #canEnforce(catalog: Catalog): boolean {
+    if (this.#writes.every(({ bytes }) => bytes === undefined)) return true
+    return this.#undeclared(catalog) === undefined && this.#unenforceable(catalog) === undefined
+  }
+
+  #undeclared({ stored }: Catalog): string | undefined {
+    const { declared, allowDuplicates } = this.#space
+    return uniqueNames(stored).find((name) => !declared.has(name) && !allowDuplicates.includes(name))
+  }
+
   /** Returns a unique index that this process declares but cannot check, because it is outdated or being dropped. */
   #unenforceable({ stored, known }: Catalog): DeclaredIndex | undefined {
-    if (this.#writes.every(({ bytes }) => bytes === undefined)) return undefined
     for (const { name, unique, state } of stored) {
       const own = this.#space.declared.get(name)
       if (own === undefined || known.includes(own)) continue
@@ -246,10 +255,12 @@ export class WritePlanner {
     return undefined
   }
 
-  /** Creates an unenforceable index again if it is being dropped, and refuses the write if it is outdated. */
+  /** Creates an unenforceable index again if it is being dropped, and refuses the write if it is outdated or undeclared. */
   async #restoreEnforcement(): Promise<Catalog> {
     // The cached definitions may be stale.
     const catalog = await this.#set.load(this.#call)
+    const undeclared = this.#undeclared(catalog)
+    if (undeclared !== undefined) throw undeclaredError(this.#space.name, undeclared)
     const index = this.#unenforceable(catalog)
     if (index === undefined) return catalog
     if (catalog.unknown.includes(index.name))

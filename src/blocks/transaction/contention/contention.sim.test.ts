@@ -257,6 +257,8 @@ test('an uncontended transaction makes one read and one commit, also once conten
       await increment(dure)
       return spies.map(({ mock }) => mock.calls.length)
     }
+    // The first transaction also reads the index definitions.
+    expect(await callsOfIncrement()).toEqual([2, 1, 0, 0, 0])
     expect(await callsOfIncrement()).toEqual([1, 1, 0, 0, 0])
     await Promise.all([addSlowly(processes, dure), contend(processes, startMany(processes, 2), 1_000)])
     await processes.sleep(3_000)

@@ -19,6 +19,14 @@ test.for(['PUT', 'POST'])(
       return (await application.request(url, { method, body: '"a@b.c"' }, { incoming })).status
     }
     expect(await statusOf('keyspace=users')).toBe(400)
+    // The console's editor shows this message.
+    const url = '/v1/keys/bob?keyspace=users'
+    const refusal = await application.request(
+      url,
+      { method, body: '1' },
+      { incoming: { url, complete: true } },
+    )
+    expect(await refusal.text()).toContain('dure put --allow-duplicates')
     expect(await Array.fromAsync(dure.keyspace('users').list())).toHaveLength(1)
     expect(await statusOf('keyspace=users&allow_duplicates=true')).toBe(200)
     expect(await statusOf('keyspace=guests')).toBe(200)

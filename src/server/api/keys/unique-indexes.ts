@@ -4,6 +4,9 @@ import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 export const ALLOW_DUPLICATES =
   'Writes to a keyspace with a unique index, which the server cannot check. Without it, such a write gets 400.'
 
+/** The console shows this refusal too, and has no such parameter. */
+const OVERRIDE = 'dure put --allow-duplicates, or allow_duplicates of the HTTP API,'
+
 interface Stores {
   readonly store: KeyValueStore
   /** An unrestricted store, if `store` is that of a user. */
@@ -20,6 +23,6 @@ export async function checkUniqueIndexes(
   timeoutMs: number | undefined,
 ): Promise<void> {
   const check = (from: KeyValueStore) =>
-    refuseUniqueIndexes(from, keyspace, { timeoutMs, override: 'allow_duplicates of the HTTP API' })
+    refuseUniqueIndexes(from, keyspace, { timeoutMs, override: OVERRIDE })
   await (overview === store ? check(store) : check(overview).catch(() => check(store)))
 }

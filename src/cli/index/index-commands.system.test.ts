@@ -72,3 +72,21 @@ test('writes from the command line need a flag if an index is unique, and the li
   await users.delete('bob')
   expect((await run('index list')).stdout).toMatch(/ready\n$/)
 })
+
+test('a unique index reports the duplicates that were imported before its first use', async () => {
+  const model = new ReferenceModel()
+  const run = (line: string, stdin = '') =>
+    runInProcess(['--connect', '127.0.0.1:7001', ...line.split(' ')], {
+      stdin,
+      store: () => new ReferenceStore(model),
+    })
+  await run('import - --key {key} --keyspace users', 'key,email\nann,a@b.c\nbob,a@b.c\n')
+  const users = new Dure(new ReferenceStore(model)).keyspace<{ email: string }>('users', {
+    indexes: { email: { by: ({ email }) => email, unique: true } },
+  })
+  await expect(users.index('email').get('a@b.c')).rejects.toThrow('"ann" and "bob"')
+  await expect(users.index('email').ready()).rejects.toThrow('"ann" and "bob"')
+  await expect(users.put('cy', { email: 'a@b.c' })).rejects.toMatchObject({ code: 'not-unique' })
+  expect((await users.index('email').list()).entries).toHaveLength(2)
+  expect((await run('index list')).stdout).toContain('ready, 1 duplicated value')
+})
