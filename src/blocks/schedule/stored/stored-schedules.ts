@@ -11,11 +11,8 @@ import { combineInCallOrder, inCallOrder } from '../../core/call-order.ts'
 import { parseJobSettings } from '../../core/job-settings.ts'
 import { logOf } from '../../core/monitor.ts'
 import { isDureTx } from '../../core/orm-adapters/open-transaction.ts'
-import { unlessTransformed } from '../../core/replacement.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { logMalformed } from '../../core/rows/parse-row.ts'
-import type { StandardSchema } from '../../keyspace/standard-schema.ts'
-import { rewritableCodec } from '../../keyspace/value-codec.ts'
 import { joinAttempt } from '../../transaction/attempt.ts'
 import type { JoinOptions } from '../../transaction/join.ts'
 import { Transactions } from '../../transaction/transact.ts'
@@ -100,13 +97,6 @@ interface JobData<Data> {
     options: { readonly key?: string | undefined },
   ): Promise<{ readonly data: Uint8Array; readonly group: string | undefined }>
   read(bytes: Uint8Array): Promise<Data>
-  readonly schema?: StandardSchema<Data> | undefined
-}
-
-const IN_PUT = {
-  call: 'schedules.put',
-  advice:
-    'put the schedule through dure.queue(name) without a schema, whose schedules show the data as it is stored',
 }
 
 /**
@@ -154,7 +144,7 @@ export class StoredSchedules<Data, SchemaInput = never> {
     const join = this.#joiner(id, tx, call)
     const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
     const { firstAt } = this.#occurrences.start(times, settings, nowMs)
-    const defining = this.#capture(data as Data, options).then(({ data: bytes, group: key }) => {
+    const defining = this.#jobData.capture(data as Data, options).then(({ data: bytes, group: key }) => {
       const definition = { settings: { ...settings, ...jobSettings, key }, firstAt, data: bytes }
       this.#check(definition)
       return (rows: ScheduleRows): Definition => this.#inherit(definition, rows, nowMs)
@@ -172,13 +162,6 @@ export class StoredSchedules<Data, SchemaInput = never> {
         },
     )
     await this.#update(id, call, planning)
-  }
-
-  #capture(data: Data, options: PutScheduleOptions): ReturnType<JobData<Data>['capture']> {
-    const { schema } = this.#jobData
-    const capturing = this.#jobData.capture(data, options)
-    if (schema === undefined || data === undefined) return capturing
-    return unlessTransformed(capturing, rewritableCodec(schema).encode(data), IN_PUT)
   }
 
   /** Returns undefined if the schedule does not exist. */
