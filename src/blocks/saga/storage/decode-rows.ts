@@ -2,7 +2,7 @@ import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-va
 import {
   isObject,
   logRange,
-  PHASES,
+  type Phase,
   type Row,
   type RunRecord,
   readRecord,
@@ -10,6 +10,9 @@ import {
   stepOf,
 } from './saga-rows.ts'
 import type { Turn } from './taken-messages.ts'
+
+/** In the order in which a run usually moves through them. */
+export const PHASES: readonly Phase[] = ['running', 'undoing', 'stuck', 'done', 'undone']
 
 // The runs and steps of earlier releases lack some fields. Each read fills them in, so that the rest of the block sees
 // one shape. An upgraded field is stored only if its row changes anyway.

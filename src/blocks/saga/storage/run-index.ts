@@ -4,7 +4,8 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { withoutRepeats } from '../../core/rows/commit-size.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
-import { NEVER, PHASES, type Phase, type RunRecord, readRecord, rowKey, wakeAtOf } from './saga-rows.ts'
+import { PHASES } from './decode-rows.ts'
+import { NEVER, type Phase, type RunRecord, readRecord, rowKey, wakeAtOf } from './saga-rows.ts'
 
 /** Each run is in one of these lists, by start time. */
 export const STATE_LISTS: readonly StateList[] = ['waiting', ...PHASES]

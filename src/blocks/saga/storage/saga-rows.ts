@@ -479,9 +479,6 @@ export const stepOf = (key: Uint8Array): string => text(key).split('\0')[4]!
 
 export type Row = { readonly value: Uint8Array }
 
-/** In the order in which a run usually moves through them. */
-export const PHASES: readonly Phase[] = ['running', 'undoing', 'stuck', 'done', 'undone']
-
 /** Throws `corrupt` unless the row is a JSON object that `isValid` accepts. */
 export function readRecord<Entry>(
   { value }: Row,
