@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
+import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { Client } from '../../../cluster/client/client.ts'
 import { ClientStore } from '../../../cluster/client/client-store.ts'
 import { remoteGuarantees } from '../../../cluster/client/remote/connect-remote.ts'
@@ -111,7 +112,9 @@ test.for([
 })
 
 test('leaderless calls go to the first replica of their key, and avoid a slow leader', async () => {
-  const { leader, data, sent, delaysMs, load } = await setUp('leaderless')
+  const { leader, dure, sent, delaysMs, load } = await setUp('leaderless')
+  // Unlike `dure.keyspace`, this handle reads no index definitions, which any node may serve.
+  const data = new Keyspace<string>(dure.store, 'data')
   const placement = ring(['1', '2', '3', '4', '5'])
   for (const key of KEYS) {
     sent.length = 0
