@@ -10,7 +10,7 @@ import { inSpan } from '../../tracing/in-span.ts'
 import { CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { type Claim, claimsOf, comparisonsOf } from '../core/claim/claim.ts'
+import { type Claim, claimsOf, comparisonsOf, noteFailedWrite } from '../core/claim/claim.ts'
 import { inFlight } from '../core/monitor.ts'
 import { type OpenTransaction, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { AdaptiveConsistency } from './adaptive-consistency.ts'
@@ -120,6 +120,7 @@ export class Transactions {
     this.#openCount++
     const { contender } = run
     let ticket: Ticket | undefined
+    let latest: Attempt | undefined
     try {
       for (;;) {
         const earlier =
@@ -138,6 +139,7 @@ export class Transactions {
           { store, options: () => run.callOptions(), requests: run.requests, consistency, batcher, onRead },
           mayBeStaged,
         )
+        latest = attempt
         const skipsQueue = ticket !== undefined || tx !== undefined
         const done = await run.attempt(attempt, () => skipsQueue || !this.#mustWait(attempt))
         if (done !== undefined) return done.result
@@ -148,6 +150,9 @@ export class Transactions {
       }
     } catch (error) {
       keyed?.failed()
+      // An outage can also fail the reads before the commit.
+      if (error instanceof DureError)
+        noteFailedWrite([...claimsOf(holding), ...(latest?.confirmedClaims ?? [])])
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
     } finally {
       if (contender.hasPriority) await contender.releasePriority()

@@ -271,23 +271,28 @@ test('a handler that first reads its signal long after an outage, and stops, run
     expect(await inEachHandler(processes, dure, handle)).toEqual(['batch', 'job', 'step', 'undo'])
   }))
 
-test.for(['confirm', 'holding'])('a handler that catches a failed commit with %s runs again', (kind) =>
-  inVirtualTime(async (processes) => {
-    const dure = withOutage(processes, 1, MINUTE)[0]!
-    const rows = dure.keyspace('rows')
-    const handle = async (claim: Claim) => {
-      await processes.sleep(14_000)
-      const committed =
-        kind === 'confirm'
-          ? dure.transact(async (tx) => tx.confirm(claim))
-          : dure.transact(async (tx) => tx.put(rows, 'a', 1), { holding: claim })
-      return committed.then(
-        () => true,
-        () => false,
-      )
-    }
-    expect(await inEachHandler(processes, dure, handle)).toEqual(['batch', 'job', 'step', 'undo'])
-  }),
+test.for(['confirm', 'holding', 'a read'])(
+  'a handler that catches a failed commit with %s runs again',
+  (kind) =>
+    inVirtualTime(async (processes) => {
+      const dure = withOutage(processes, 1, MINUTE)[0]!
+      const rows = dure.keyspace('rows')
+      const handle = async (claim: Claim) => {
+        await processes.sleep(14_000)
+        const committed =
+          kind === 'confirm'
+            ? dure.transact(async (tx) => tx.confirm(claim))
+            : dure.transact(
+                async (tx) => tx.put(rows, 'a', kind === 'a read' ? (await tx.get(rows, 'b')).exists : 1),
+                { holding: claim },
+              )
+        return committed.then(
+          () => true,
+          () => false,
+        )
+      }
+      expect(await inEachHandler(processes, dure, handle)).toEqual(['batch', 'job', 'step', 'undo'])
+    }),
 )
 
 test('the compensation of a fan-out that finishes around an outage runs once', () =>

@@ -143,6 +143,11 @@ export function confirmationOf(
 export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonly Claim[] =>
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]
 
+/** A handler may catch the error of a write and stop early, so it counts as a read of the signal. See `watchSignal`. */
+export function noteFailedWrite(claims: readonly Claim[]): void {
+  for (const claim of claims) void claim.signal
+}
+
 /**
  * Calls the `beforeCommit` hooks of `claims`, and then runs `commit`, a write that requires those claims. Pass
  * `isFinal: false` if an enclosing transaction can still roll the write back. Throws `lease-lost` if a claim is known
@@ -166,8 +171,7 @@ export async function commitHolding<Result extends Pick<CommitResult, 'committed
     return result
   } catch (error) {
     isSettled = error instanceof DureError && error.outcome === 'failed'
-    // A handler may catch this error and stop early, so it counts as a read of the signal. See `watchSignal`.
-    for (const claim of claims) void claim.signal
+    noteFailedWrite(claims)
     throw error
   } finally {
     if (isSettled) for (const settled of waiting) settled?.(isCommitted)

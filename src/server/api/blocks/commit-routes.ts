@@ -1,6 +1,6 @@
 import * as z from 'zod'
 import type { Dure } from '../../../app/dure.ts'
-import type { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
+import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { bytesCodec, encodeJson } from '../../../blocks/keyspace/value-codec.ts'
 import { addInTransaction } from '../../../blocks/queue/admin.ts'
 import { sendInTransaction } from '../../../blocks/saga/admin.ts'
@@ -73,8 +73,9 @@ const commitResult = z.object({
   }),
 })
 
+/** The handle checks no unique index, because the route does. */
 const keyspaceOf = (dure: Dure, name: string): Keyspace<Uint8Array> =>
-  dure.keyspace(name, { codec: bytesCodec })
+  new Keyspace(contextOf(dure).store, name, { codec: bytesCodec })
 
 /**
  * Checks that a key still has the version that the request expects, or throws `comparison-failed`. The key is read in
