@@ -5,7 +5,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
-import type { MergeOptions, ShardTables } from '../../src/sql/shards/shard-options.ts'
+import type { MergeOptions, ShardRebalanceOptions, ShardTables } from '../../src/sql/shards/shard-options.ts'
 import { ask } from '../support/servers/ask.ts'
 import { requirePostgres } from '../support/servers/postgres-server.ts'
 import { type TestedServer, tested } from '../support/servers/tested-server.ts'
@@ -21,7 +21,7 @@ export interface Database {
 export interface Shop extends AsyncDisposable {
   on(id: number | string, text: string): Promise<Rows>
   search(text: string, options?: MergeOptions): Promise<Rows>
-  rebalance(tables: ShardTables, options?: { without: string[] }): Promise<void>
+  rebalance(tables: ShardTables, options?: ShardRebalanceOptions): Promise<void>
 }
 
 /** One server, with the same interface for both dialects. */

@@ -63,14 +63,7 @@ export function refuseUnverified(shards: readonly string[]): never {
   )
 }
 
-export function refuseMisplaced(table: string, shard: string): never {
-  throw new DureError(
-    'invalid',
-    `${table} on ${shard} has rows whose ids belong to another shard, so on(id) does not find them: check the name of its shard key. If that is right, insert the rows through the shard that owns them (at first, the one that had the most rows), delete them on ${shard}, and call rebalance again`,
-  )
-}
-
-/** Throws if a reference table is incomplete on a new shard, where joins would then lose the moved rows. */
+/** Throws if a reference table is incomplete on the target, where joins would then lose the moved rows. */
 export function checkReferenceRows(
   { from, to, tables }: SlotMove & { readonly tables: ShardTables },
   here: RowCounts,

@@ -1,13 +1,24 @@
 import { errorText } from '../../blocks/core/error-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { newestVersion, type ShardStates } from './discover-map.ts'
-import { checkReferenceRows, refuseMisplaced } from './existing-rows.ts'
+import { checkEmpty, refuseNullKeys, shardsToDrain } from './drain-checks.ts'
+import { checkReferenceRows } from './existing-rows.ts'
 import { compareShards, type UseColumns } from './id-counters.ts'
+import {
+  changedKeys,
+  findMisplaced,
+  isNew,
+  keptKeys,
+  movesToMisplaced,
+  moveThereAndBack,
+  refuseCopies,
+  refuseMisplaced,
+} from './misplaced-rows.ts'
 import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
 import { waitForSearches } from './running-statements.ts'
 import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
-import type { ShardTables } from './shard-options.ts'
+import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
 import { refuseUnowned } from './verify-move.ts'
 
 export interface RebalancerDependencies {
@@ -35,23 +46,32 @@ export class Rebalancer {
   }
 
   /** Spreads the hash slots over `shards`, and returns the resulting map. */
-  async run(tables: ShardTables, shards: readonly string[], without: readonly string[]): Promise<StoredMap> {
+  async run(
+    tables: ShardTables,
+    shards: readonly string[],
+    options: ShardRebalanceOptions,
+  ): Promise<StoredMap> {
     this.#overlapping.clear()
     let stored = await this.#resolve(tables)
+    const drained = shardsToDrain(options.without ?? [], this.#dialect.shards, stored.map)
     const moves = movesTo(stored.map, shards)
     const { check, countRows, runningStatements } = this.#dialect
     const uniqueColumns = new Map<SlotMove, readonly string[]>()
     for (const move of moves) {
       const moving = this.#contextOf(move, tables, stored.map.version + 1)
       uniqueColumns.set(move, await check(moving))
-      // Only a shard that has never owned a slot is new.
-      if ((stored.map.changedAt[move.to] ?? 0) <= 1 && !stored.map.slots.includes(move.to))
+      if (isNew(stored.map, move.to) || drained.includes(move.from))
         checkReferenceRows(moving, await countRows(move.from), await countRows(move.to))
     }
-    await this.#checkPlacement(stored.map, tables, moves)
-    for (const shard of without) await this.#reportUndrained(shard, stored.map, tables)
+    for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
+    await this.#checkDeclared(stored.map, tables, moves, options)
     if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
-      stored = await this.#replace(stored, { ...stored.map, tables })
+      stored = await this.#replace(stored, {
+        ...stored.map,
+        tables,
+        scanned: keptKeys(tables, stored.map.scanned),
+      })
+    stored = await this.#placeRows(stored, tables, drained, options)
     for (const move of moves) {
       const parts = partsOf(move, stored.map, tables, await countRows(move.from))
       stored = await moveInParts(stored, move, parts, {
@@ -62,6 +82,7 @@ export class Rebalancer {
         warn: this.#dependencies.warn,
       })
     }
+    await checkEmpty(this.#dialect, drained, stored.map, tables)
     if (moves.length > 0 && shards.length > 1) await this.#compareIds(shards, tables)
     return stored
   }
@@ -102,40 +123,61 @@ export class Rebalancer {
     )
   }
 
-  async #reportUndrained(shard: string, map: ShardMap, tables: ShardTables): Promise<void> {
-    const { shards, findTableIn } = this.#dialect
-    if (!shards.includes(shard)) {
-      // A shard that the map knows was drained earlier, and has since been removed from the configuration.
-      if (shard in map.changedAt) return
-      return this.#dependencies.warn(
-        'shard-not-drained',
-        `without names ${shard}, but the shards are ${shards.join(', ')}`,
-      )
-    }
-    const table = map.changedAt[shard] ? await findTableIn(shard, tables, null) : undefined
-    if (table === undefined) return
-    this.#dependencies.warn(
-      'shard-not-drained',
-      `rows of ${table} stay on ${shard}, because their ${tables[table]} is null. Copy them to another shard before you remove this one`,
-    )
+  async #checkDrainable(map: ShardMap, from: string, to: string, tables: ShardTables): Promise<void> {
+    // No move checks a shard without slots, and an undeclared table or row-level security would hide its rows.
+    if (!map.slots.includes(from))
+      await this.#dialect.check(this.#contextOf({ from, to, slots: [] }, tables, map.version + 1))
+    await refuseNullKeys(this.#dialect, from, tables)
+  }
+
+  /** Scans a table whose shard key is declared or changed, before that key takes effect, and a shard that joins. */
+  async #checkDeclared(
+    map: ShardMap,
+    tables: ShardTables,
+    moves: readonly SlotMove[],
+    { misplaced }: ShardRebalanceOptions,
+  ): Promise<void> {
+    const found = await findMisplaced(this.#dialect, map, (shard) => {
+      if (isNew(map, shard) && moves.some(({ to }) => to === shard)) return tables
+      return map.changedAt[shard] ? changedKeys(tables, map.tables) : {}
+    })
+    refuseCopies(found, map)
+    if (misplaced !== 'move') refuseMisplaced(found)
   }
 
   /**
-   * Throws if a shard has rows of slots that it does not own. A table is scanned when its shard key is declared or
-   * changed, and on a shard that joins.
+   * Refuses misplaced rows, or moves them to their owners. The shards refuse new ones by now, so a table needs one
+   * scan. A shard to drain is always scanned, so that the call fails before its slots move.
    */
-  async #checkPlacement(map: ShardMap, tables: ShardTables, moves: readonly SlotMove[]): Promise<void> {
-    const changed = Object.fromEntries(
-      Object.entries(tables).filter(([name, key]) => key !== map.tables?.[name]),
-    )
-    for (const shard of this.#dialect.shards) {
-      const isJoining = moves.some(({ to }) => to === shard) && !map.slots.includes(shard)
-      const due = isJoining && !map.changedAt[shard] ? tables : changed
-      const foreign = map.slots.flatMap((owner, slot) => (owner === shard ? [] : [slot]))
-      if (!(isJoining || map.changedAt[shard]) || foreign.length === 0) continue
-      const table = await this.#dialect.findTableIn(shard, due, foreign)
-      if (table !== undefined) refuseMisplaced(table, shard)
+  async #placeRows(
+    first: StoredMap,
+    tables: ShardTables,
+    drained: readonly string[],
+    { misplaced }: ShardRebalanceOptions,
+  ): Promise<StoredMap> {
+    const { map } = first
+    const { check, countRows, runningStatements, shards } = this.#dialect
+    const unscanned = changedKeys(tables, map.scanned)
+    const found = await findMisplaced(this.#dialect, map, (shard) => {
+      if (!map.changedAt[shard]) return {}
+      return misplaced === 'move' || drained.includes(shard) ? tables : unscanned
+    })
+    refuseCopies(found, map)
+    if (misplaced !== 'move') refuseMisplaced(found)
+
+    const moves = movesToMisplaced(found, map)
+    for (const move of moves) await check(this.#contextOf(move, tables, map.version + 1))
+    let stored = first
+    // If this call is interrupted, the next one must find the remaining rows, even without the option.
+    if (moves.length > 0) stored = await this.#replace(stored, { ...map, scanned: {} })
+    for (const move of moves) {
+      stored = await moveThereAndBack(stored, move, partsOf(move, map, tables, await countRows(move.from)), {
+        attempt: (before, part) => this.#attempt(before, part, tables, []),
+        betweenParts: () => waitForSearches(shards, runningStatements),
+      })
     }
+    if (Object.keys(changedKeys(tables, stored.map.scanned)).length === 0) return stored
+    return this.#replace(stored, { ...stored.map, scanned: tables })
   }
 
   /** Recovers an interrupted move between shards, and returns the shard map that the shards' own records confirm. */

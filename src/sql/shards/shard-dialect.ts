@@ -1,8 +1,9 @@
 import type { LogEventName } from '../../foundation/log-events.ts'
 import type { Position } from '../replicas/position.ts'
 import type { ShardState } from './discover-map.ts'
-import type { RowReader } from './existing-rows.ts'
+import type { RowCounts, RowReader } from './existing-rows.ts'
 import type { GeneratedColumn } from './id-counters.ts'
+import type { KeyCount } from './misplaced-rows.ts'
 import type { RunningStatement } from './running-statements.ts'
 import type { ShardMap, SlotMove } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
@@ -30,14 +31,17 @@ export interface ShardDialect extends RowReader {
     shard: string,
   ) => Promise<{ readonly identity: string; readonly state: ShardState | undefined }>
   /**
-   * Returns the name of a sharded table that has rows in these hash slots, or rows without a shard key if `slots` is
-   * null. It skips tables whose key cannot be read, which `check` refuses before they would move.
+   * Calls `onKey` for the shard keys in these hash slots that have rows on the shard. It skips tables whose key cannot
+   * be read, which `check` refuses before they would move.
    */
-  readonly findTableIn: (
+  readonly countKeysIn: (
     shard: string,
     tables: ShardTables,
-    slots: readonly number[] | null,
-  ) => Promise<string | undefined>
+    slots: readonly number[],
+    onKey: (found: KeyCount) => void,
+  ) => Promise<void>
+  /** Counts the rows whose shard key is null, in the same tables as `countKeysIn`. */
+  readonly countNullKeys: (shard: string, tables: ShardTables) => Promise<RowCounts>
   /**
    * Throws if the schemas of the two shards would keep rows from being copied exactly. Returns the columns, as
    * `table.column`, of the target's unique keys that do not include the shard key.

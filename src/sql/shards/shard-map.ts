@@ -49,6 +49,8 @@ export interface ShardMap {
   readonly move?: SlotMove
   /** The `tables` argument of the last `rebalance`, which names the shard key column of each table. */
   readonly tables?: ShardTables
+  /** The shard keys by which a scan has found no misplaced row, while the shards were refusing new ones. */
+  readonly scanned?: ShardTables
   /** The tables that had the same rows on every shard at first use. Searches take them for reference tables. */
   readonly copies?: ShardTables
   /** The shards that had rows before their first use, if several did. It applies until `rebalance` sets `tables`. */

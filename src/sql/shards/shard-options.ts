@@ -1,6 +1,6 @@
 // These option types have their own file so that importing them does not require the types of `pg`.
 
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkNames, checkOptions, type Names } from '../../foundation/check-names.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { described } from '../../foundation/text/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -22,6 +22,25 @@ export interface MergeOptions {
 
 /** The shard key column of each table, or `null` for a table that every shard holds in full. */
 export type ShardTables = Readonly<Record<string, string | null>>
+
+export interface ShardRebalanceOptions {
+  /** Shards to drain. If the call succeeds, they have no rows of sharded tables, and can be removed. */
+  readonly without?: readonly string[]
+  /**
+   * `'move'` scans every sharded table, and moves rows that are on the wrong shard to the shard that owns their id.
+   * Without it, `rebalance` refuses such rows.
+   */
+  readonly misplaced?: 'move'
+}
+
+export function checkRebalanceOptions(options: ShardRebalanceOptions): void {
+  checkOptions('rebalance', options, { without: 'object', misplaced: 'string' })
+  const { without = [], misplaced } = options
+  if (!Array.isArray(without))
+    refuseArgument(`without is ${described(without)}`, 'pass an array of shard names')
+  if (misplaced !== undefined && misplaced !== 'move')
+    refuseArgument(`misplaced is ${described(misplaced)}`, "pass 'move', or omit it")
+}
 
 const names: Names<MergeOptions> = { orderBy: 'string', limit: true, combine: 'object' }
 

@@ -8,7 +8,7 @@ import { adoptingMap, refuseUnverified } from './existing-rows.ts'
 import { Rebalancer } from './rebalancer.ts'
 import type { ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { type ShardMap, ShardMaps, type StoredMap } from './shard-map.ts'
-import type { ShardTables } from './shard-options.ts'
+import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
 /**
@@ -134,12 +134,13 @@ export class ShardRouter {
     }
   }
 
-  async rebalance(tables: ShardTables, without: readonly string[]): Promise<void> {
+  async rebalance(tables: ShardTables, options: ShardRebalanceOptions): Promise<void> {
+    const { without = [] } = options
     const shards = this.#dialect.shards.filter((shard) => !without.includes(shard))
     if (shards.length === 0)
       refuseArgument('no shard is left for the rows', 'remove one of them from without')
     await this.#exclusively(`databases/${this.#name}`, async () => {
-      this.#map = Promise.resolve(this.#use(await this.#rebalancer.run(tables, shards, without)))
+      this.#map = Promise.resolve(this.#use(await this.#rebalancer.run(tables, shards, options)))
     })
   }
 

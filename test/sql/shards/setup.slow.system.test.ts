@@ -200,14 +200,6 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       )
     })
 
-    test('rebalance warns of a shard that it has not emptied', async () => {
-      await b.query(`${SCHEMA}; ${PRODUCTS}`)
-      await a.query('insert into orders values (null)')
-      await using shop = open()
-      await shop.rebalance(tables, { without: ['a', 'misspelled'] })
-      expect(JSON.stringify(warn.mock.calls)).toMatch(/rows of orders stay on a.*without names misspelled/)
-    })
-
     test('an added shard needs its tables and reference rows only for rebalance', async () => {
       await useAlone()
       await using shop = open()

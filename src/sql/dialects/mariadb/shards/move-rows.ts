@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { MoveContext } from '../../../shards/shard-dialect.ts'
-import type { ShardTables } from '../../../shards/shard-options.ts'
 import {
   addDigests,
   checkStagedTables,
@@ -24,7 +23,6 @@ import {
   quoted,
   type RunSql,
   readForeignKeys,
-  readKeys,
   type ShardedTable,
   type TextRows,
 } from './sharded-tables.ts'
@@ -94,21 +92,6 @@ export async function stageAndDeleteRows(
   const orphaned = await findOrphaned()
   if (orphaned !== undefined) refuseSplitReference(orphaned.child, orphaned.parent, moving)
   return digests
-}
-
-/** Returns the name of a sharded table that has rows in these hash slots, or without a key if `slots` is null. */
-export async function findTableIn(
-  runSql: RunSql,
-  tables: ShardTables,
-  slots: readonly number[] | null,
-): Promise<string | undefined> {
-  for (const table of await readKeys(runSql, tables)) {
-    const { name, key } = table
-    if (slots !== null) for await (const _ of pagesOf(runSql, table, slots)) return name
-    else if ((await runSql(`select 1 from ${quoted(name)} where ${key} is null limit 1`)).length > 0)
-      return name
-  }
-  return undefined
 }
 
 /** Whether a foreign key equates two integer shard keys, so that a move cannot separate its rows. */

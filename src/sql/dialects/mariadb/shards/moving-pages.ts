@@ -5,10 +5,10 @@ const LISTED_ROWS = 20_000
 const IDS_PER_PAGE = 500
 
 /** Keys are compared bytewise: 'Kim' and 'kim' hash to different slots, but are equal in most collations. */
-const exactOf = ({ key, isKeyInteger }: KeyedTable): string =>
+export const exactOf = ({ key, isKeyInteger }: KeyedTable): string =>
   isKeyInteger ? key : `hex(convert(${key} using utf8mb4))`
 
-const idOf = ({ isKeyInteger }: KeyedTable, exact: string): string =>
+export const idOf = ({ isKeyInteger }: KeyedTable, exact: string): string =>
   isKeyInteger ? exact : Buffer.from(exact, 'hex').toString()
 
 /** Pages through a table's rows in these hash slots, yielding an SQL fragment (table and condition) for each page. */

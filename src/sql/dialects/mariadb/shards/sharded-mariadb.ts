@@ -2,7 +2,7 @@
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 
 import type { FieldPacket, Pool, PoolConnection, RowDataPacket } from 'mysql2'
-import { checkNames, checkOptions, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import type { Position } from '../../../replicas/position.ts'
@@ -14,8 +14,10 @@ import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
+  checkRebalanceOptions,
   checkShards,
   type MergeOptions,
+  type ShardRebalanceOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
@@ -28,9 +30,9 @@ import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
 import { useGenerated } from './advance-sequences.ts'
+import { countKeysIn, countNullKeys } from './count-keys.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { readSlots } from './lock-slot.ts'
-import { findTableIn } from './move-rows.ts'
 import { checkMove, moveSlots, readStatements, recoverMove, sqlRunner } from './move-slots.ts'
 import { checkValues, type MariadbShardResult, mariadbValues } from './order-values.ts'
 import { readCatalog } from './read-catalog.ts'
@@ -109,8 +111,10 @@ export class ShardedMariadb implements AsyncDisposable {
         this.#onPrimary(shard, async (connection) => countRows(await sqlRunner(connection))),
       checksumRows: (shard, table) =>
         this.#onPrimary(shard, async (connection) => checksumRows(await sqlRunner(connection), table)),
-      findTableIn: (shard, tables, slots) =>
-        this.#onPrimary(shard, async (connection) => findTableIn(await sqlRunner(connection), tables, slots)),
+      countKeysIn: (shard, ...asked) =>
+        this.#onPrimary(shard, async (connection) => countKeysIn(await sqlRunner(connection), ...asked)),
+      countNullKeys: (shard, tables) =>
+        this.#onPrimary(shard, async (connection) => countNullKeys(await sqlRunner(connection), tables)),
       check: (moving) => this.#onBoth(moving, checkMove),
       useGenerated: (shard, tables, use) =>
         this.#onPrimary(shard, async (connection) => useGenerated(await sqlRunner(connection), tables, use)),
@@ -208,16 +212,13 @@ export class ShardedMariadb implements AsyncDisposable {
 
   /**
    * Moves rows so that the hash slots are evenly distributed over the shards; call it after adding a shard. `tables`
-   * names the shard key column of each table, and `without` lists shards to drain.
+   * names the shard key column of each table, and the options are those of `ShardedDatabase.rebalance`.
    *
    * Guarantee: the same as for `ShardedDatabase.rebalance`. The tables must be InnoDB.
    */
-  async rebalance(
-    tables: ShardTables,
-    options: { readonly without?: readonly string[] } = {},
-  ): Promise<void> {
-    checkOptions('rebalance', options, { without: 'object' })
-    await this.#router.rebalance(tables, options.without ?? [])
+  async rebalance(tables: ShardTables, options: ShardRebalanceOptions = {}): Promise<void> {
+    checkRebalanceOptions(options)
+    await this.#router.rebalance(tables, options)
   }
 
   /** Returns the status of each shard's database servers. */

@@ -1,5 +1,4 @@
 import { type SlotMove, slotOf } from '../../../shards/shard-map.ts'
-import type { ShardTables } from '../../../shards/shard-options.ts'
 import {
   type Digest,
   type Digests,
@@ -9,8 +8,8 @@ import {
   refuseSplitReference,
   verifyArrival,
 } from '../../../shards/verify-move.ts'
-import { begin, digestSql, type RunSql } from './move-session.ts'
-import { type KeyedTable, readForeignKeys, readKeys, type ShardedTable } from './sharded-tables.ts'
+import { digestSql, type RunSql } from './move-session.ts'
+import { type KeyedTable, readForeignKeys, type ShardedTable } from './sharded-tables.ts'
 
 const IDS_PER_BATCH = 5_000
 const PAGES_PER_BATCH = 512
@@ -81,30 +80,6 @@ export async function stageAndDeleteRows(
 
 const idsSql = ({ relation, key }: KeyedTable): string =>
   `select distinct ${key}::text collate "C" as value from ${relation} where ${key}::text is not null`
-
-/** Returns the name of a sharded table that has rows in these hash slots, or without a key if `slots` is null. */
-export async function findTableIn(
-  runSql: RunSql,
-  tables: ShardTables,
-  slots: readonly number[] | null,
-): Promise<string | undefined> {
-  const wanted = new Set(slots)
-  let found: string | undefined
-  await begin(runSql)
-  // Nothing is moved here, so it is enough to check the rows that the role can see.
-  await runSql('set local row_security = on')
-  for (const table of await readKeys(runSql, tables)) {
-    if (slots === null) {
-      const unkeyed = await runSql(`select from ${table.relation} where ${table.key} is null limit 1`)
-      if (unkeyed.length > 0) found ??= table.name
-      continue
-    }
-    for await (const ids of fetchAll(runSql, idsSql(table), IDS_PER_BATCH))
-      if (ids.some((id) => wanted.has(slotOf(id)))) found ??= table.name
-  }
-  await runSql('rollback')
-  return found
-}
 
 async function collectIds(runSql: RunSql, tables: Tables, slots: ReadonlySet<number>): Promise<void> {
   for (const table of tables) {
@@ -185,7 +160,11 @@ export async function stage(from: RunSql, to: RunSql, table: string, rows: strin
   }
 }
 
-async function* fetchAll(runSql: RunSql, query: string, count: number): AsyncIterable<readonly string[]> {
+export async function* fetchAll(
+  runSql: RunSql,
+  query: string,
+  count: number,
+): AsyncIterable<readonly string[]> {
   await runSql(`declare dure_rows no scroll cursor for ${query}`)
   for (;;) {
     const rows = await runSql(`fetch ${count} from dure_rows`)

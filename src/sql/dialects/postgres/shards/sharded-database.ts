@@ -3,7 +3,7 @@
 
 import type { FieldDef, Pool, PoolClient } from 'pg'
 import type { Driver } from '../../../../drivers/postgres/url-pool.ts'
-import { checkNames, checkOptions, type Names } from '../../../../foundation/check-names.ts'
+import { checkNames, type Names } from '../../../../foundation/check-names.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
@@ -15,8 +15,10 @@ import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
+  checkRebalanceOptions,
   checkShards,
   type MergeOptions,
+  type ShardRebalanceOptions,
   type ShardTables,
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
@@ -30,12 +32,12 @@ import { ReportQuery, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { RoutedClient } from '../replicas/routed-client.ts'
 import { useGenerated } from './advance-sequences.ts'
+import { countKeysIn, countNullKeys } from './count-keys.ts'
 import { postgresGrammar } from './grammar.ts'
 import { checkGroupedTypes } from './grouped-types.ts'
 import { checkJsonGroups } from './json-groups.ts'
 import { explainMissedLock, readSlots } from './lock-slot.ts'
 import { keepingMicroseconds } from './microseconds.ts'
-import { findTableIn } from './move-rows.ts'
 import { readStatements, sqlRunner } from './move-session.ts'
 import { checkMove, moveSlots, recoverMove } from './move-slots.ts'
 import { postgresValues } from './order-values.ts'
@@ -107,8 +109,10 @@ export class ShardedDatabase implements AsyncDisposable {
       countRows: (shard) => this.#onPrimary(shard, (client) => countRows(sqlRunner(client))),
       checksumRows: (shard, table) =>
         this.#onPrimary(shard, (client) => checksumRows(sqlRunner(client), table)),
-      findTableIn: (shard, tables, slots) =>
-        this.#onPrimary(shard, (client) => findTableIn(sqlRunner(client), tables, slots)),
+      countKeysIn: (shard, ...asked) =>
+        this.#onPrimary(shard, (client) => countKeysIn(sqlRunner(client), ...asked)),
+      countNullKeys: (shard, tables) =>
+        this.#onPrimary(shard, (client) => countNullKeys(sqlRunner(client), tables)),
       check: (moving) => this.#onBoth(moving, checkMove),
       useGenerated: (shard, tables, use) =>
         this.#onPrimary(shard, (client) => useGenerated(sqlRunner(client), shard, tables, use)),
@@ -207,21 +211,19 @@ export class ShardedDatabase implements AsyncDisposable {
    * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
    * ```
    *
-   * `without`: shards to drain. They can be removed from `databases` afterwards.
+   * `without`: shards to drain. If the call succeeds, they have no rows of sharded tables, and can be removed from
+   * `databases`. `misplaced: 'move'`: moves rows that are on the wrong shard to the shard that owns their id.
    *
    * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count
    * and checksum. Writes to rows that are being moved wait. After a failure, call `rebalance` again: with the same
    * `without` list to retry, or with the earlier list to undo the change.
    *
    * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target
-   * rejects.
+   * rejects. Also for misplaced rows, an unknown name in `without`, and rows with a null shard key on a shard to drain.
    */
-  async rebalance(
-    tables: ShardTables,
-    options: { readonly without?: readonly string[] } = {},
-  ): Promise<void> {
-    checkOptions('rebalance', options, { without: 'object' })
-    await this.#router.rebalance(tables, options.without ?? [])
+  async rebalance(tables: ShardTables, options: ShardRebalanceOptions = {}): Promise<void> {
+    checkRebalanceOptions(options)
+    await this.#router.rebalance(tables, options)
   }
 
   /** Returns the status of each shard's database servers. */
