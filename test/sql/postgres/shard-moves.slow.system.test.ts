@@ -143,11 +143,10 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
     await onBoth(
       'create table o (c int primary key); create table item (o int references o on delete cascade, c int)',
     )
+    await using single = open({}, store, 'a')
+    await fill(single, 'insert into o values ($C); insert into item values ($C, null)')
     await using shop = open()
-    await fill(shop, 'insert into o values ($C); insert into item values ($C, null)')
-    await expect(shop.rebalance({ o: 'c', item: 'c' }, EMPTY_A)).rejects.toThrow(
-      'rows of item would stay on a',
-    )
+    await expect(shop.rebalance({ o: 'c', item: 'c' })).rejects.toThrow('rows of item would stay on a')
     expect(await counts('item')).toEqual(await counts('o'))
     await expectReachable(shop)
   })
@@ -216,6 +215,31 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
         expect(await counts('dure_shards.staged where place > 0')).toEqual([0, 0])
         await shop.rebalance({ o: 'c' })
       }
+    }
+    await expectReachable(shop)
+  })
+
+  test('after a crash before any statement, each misplaced row reaches its owner once', async () => {
+    await onBoth('create table o (c int)')
+    await using shop = open()
+    await fill(shop)
+    const spread = await counts('o')
+    let left = 0
+    const die = (text: string) => {
+      if (/^(commit|begin)/.test(text)) left--
+      if (left < 0) throw new Error('lost')
+    }
+    await using dying = open({ pg: watched(die) })
+    for (let step = 0, isDone = false; !isDone; step++) {
+      const ids = await ask(urlOf('b'), 'delete from o where c % 2 = 0 returning c')
+      await ask(urlOf('a'), `set dure.moving = 'on'; insert into o values ${ids.map(({ c }) => `(${c})`)}`)
+      left = step
+      isDone = await dying.rebalance({ o: 'c' }, { misplaced: 'move' }).then(
+        () => true,
+        (error) => (error.message === 'lost' ? false : Promise.reject(error)),
+      )
+      await shop.rebalance({ o: 'c' }, { misplaced: 'move' })
+      expect(await counts('o')).toEqual(spread)
     }
     await expectReachable(shop)
   })
