@@ -72,7 +72,7 @@ export class DatabaseFactory {
       onOpenTransaction: (name) =>
         logOf(this.#context).warnOnce(
           { event: 'transaction-left-open', where: `database ${name}` },
-          `database ${name}: a client was released in a transaction, which is rolled back. Statements on the pool do not join it: run a transaction on one client, and end it before release`,
+          `database ${name}: a client was released in a transaction, which is rolled back. Commit or roll back before release`,
         ),
       onPinnedRead: (name) =>
         logOf(this.#context).warnOnce(

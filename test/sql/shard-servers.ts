@@ -5,6 +5,7 @@ import { ReferenceModel } from '../../src/ports/key-value/reference/reference-mo
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { checkedSlotOf, firstMap } from '../../src/sql/shards/shard-map.ts'
 import type { MergeOptions, ShardRebalanceOptions, ShardTables } from '../../src/sql/shards/shard-options.ts'
 import { ask } from '../support/servers/ask.ts'
 import { requirePostgres } from '../support/servers/postgres-server.ts'
@@ -91,6 +92,13 @@ export const dialects = [
   { name: 'PostgreSQL', isPostgres: true, isInstalled: requirePostgres, start: startPostgres },
   { name: tested.name, isPostgres: false, isInstalled: () => tested.isInstalled(), start: startMariadb },
 ].filter(({ isPostgres }) => !(isPostgres && tested.isMysql))
+
+/** For each of these new shards, the lowest ids that it owns. */
+export function idsByShard(names: string): Readonly<Record<string, readonly number[]>> {
+  const { slots } = firstMap([...names])
+  const ids = Array.from({ length: 500 }, (_, id) => id)
+  return Object.groupBy(ids, (id) => slots[checkedSlotOf(id)]!) as Record<string, number[]>
+}
 
 export function newDure(options?: ConstructorParameters<typeof Dure>[2]): Dure {
   const { clock, timer } = nodeTime

@@ -22,7 +22,7 @@ export interface DatabaseServer {
   readonly waited?: number
   /**
    * Why the server is currently excluded from reads. `away`: it is unreachable. `another-database`: it belongs to a
-   * different database. `another-epoch`: its log is from before a failover. `behind`: it lags too much. `no-position`:
+   * different database. `another-epoch`: its log is from before a failover, or it accepts writes. `behind`: it lags too much. `no-position`:
    * its lag is unknown, because the database user may not query log positions.
    */
   readonly leftOut?: LeftOut

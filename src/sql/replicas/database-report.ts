@@ -3,6 +3,7 @@ import type { BlockContext } from '../../blocks/core/block-context.ts'
 import { logOf } from '../../blocks/core/monitor.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
+import type { FailoverRisks } from './servers-dependencies.ts'
 
 export const DATABASES = '+database\0'
 const REPORT_INTERVAL_MS = 10_000
@@ -23,12 +24,7 @@ export class DatabaseReporter {
     this.#id = context.runtime.random.id().toString(36)
   }
 
-  report(
-    database: string,
-    servers: readonly DatabaseServer[],
-    writableReplicas: readonly string[] = [],
-    readOnlyBypass?: string,
-  ): void {
+  report(database: string, servers: readonly DatabaseServer[], risks: FailoverRisks = new Map()): void {
     const { store, runtime } = this.#context
     if (servers.some(({ leftOut }) => leftOut === 'no-position')) {
       const where = `database ${database}`
@@ -50,15 +46,9 @@ export class DatabaseReporter {
         `replica ${name} serves no reads: ${problem}`,
       )
     }
-    if (readOnlyBypass !== undefined) {
+    for (const [event, risk] of risks) {
       const where = `database ${database}`
-      logOf(this.#context).warnOnce({ event: 'read-only-bypassed', where }, `${where}: ${readOnlyBypass}`)
-    }
-    for (const name of writableReplicas) {
-      logOf(this.#context).warnOnce(
-        { event: 'replica-writable', where: `replica ${name}` },
-        `replica ${name} accepts writes, so it may be taken for the primary. Set read_only=1 on it, or complete its promotion: run "stop replica" on it, and make the old primary read-only`,
-      )
+      logOf(this.#context).warnOnce({ event, where }, `${where}: ${risk}`)
     }
     const nowMs = runtime.clock.monotonicMs()
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return

@@ -69,21 +69,74 @@ test('a replica of another database answers nothing', () => {
   expect(table.exclusionReason(1, 1_000)).toBe('another-database')
 })
 
-const writable = (epoch: number, at: number): ServerReport => ({
+const writable = (
+  epoch: number,
+  at: number,
+  replication: ServerReport['replication'] = 'unknown',
+): ServerReport => ({
   ...says(true, epoch, at),
   isUnordered: true,
+  replication,
+})
+const readOnly = (replication: ServerReport['replication']): ServerReport => ({
+  ...writable(0, 100, replication),
+  isPrimary: false,
 })
 
-test.for([true, false])('the configured primary wins a tie only if it responded at startup: %s', (isUp) => {
+test('the configured primary wins a tie at startup, even if it responds last', () => {
   const table = new ServerTable(2, 10_000)
-  if (!isUp) table.markUnreachable(0)
-  table.recordReport(1, writable(7, 100), 0)
+  table.recordReport(1, writable(7, 100, 'ended'), 0)
   table.recordReport(0, writable(3, 100), 0)
-  expect([table.primary, table.isWritableReplica(0), table.isWritableReplica(1)]).toEqual([
-    isUp ? 0 : 1,
-    !isUp,
-    isUp,
-  ])
+  expect(table.primary).toBe(0)
+})
+
+test.for([
+  ['a server that replicates', writable(7, 100, 'running'), undefined],
+  ['a server whose state is hidden', writable(7, 100), undefined],
+  ['a server without a source', writable(7, 100, 'ended'), 1],
+  ['a logical replica', { ...says(true, 2, 100), subscriptions: 'orders' }, undefined],
+  ['a server on its first timeline', says(true, 1, 100), undefined],
+  ['a promoted standby', says(true, 2, 100), 1],
+] as const)('a process that starts during an outage judges %s', ([, report, primary]) => {
+  const table = new ServerTable(2, 10_000)
+  table.markUnreachable(0)
+  table.recordReport(1, report, 0)
+  expect(table.primary).toBe(primary)
+  if (primary === undefined) expect(table.exclusionReason(1, 0)).toBe('another-epoch')
+})
+
+test('any host of the primary URL may be the primary without a promotion', () => {
+  const table = new ServerTable(2, 10_000, 2)
+  table.markUnreachable(0)
+  table.recordReport(1, says(true, 1, 100), 0)
+  expect(table.primary).toBe(1)
+})
+
+test('a promoted standby leads with the subscriptions that it has inherited', () => {
+  const table = new ServerTable(2, 10_000)
+  table.recordReport(0, { ...says(true, 1, 100), subscriptions: 'prices' }, 0)
+  table.recordReport(1, { ...says(true, 2, 100), subscriptions: 'prices' }, 0)
+  expect(table.primary).toBe(1)
+})
+
+test.for([true, false])(
+  'read_only turned off is a promotion, unless the server restarted: %s',
+  (hasRestarted) => {
+    const table = new ServerTable(2, 10_000)
+    table.markUnreachable(0)
+    table.recordReport(1, readOnly('running'), 0)
+    if (hasRestarted) table.markUnreachable(1)
+    table.recordReport(1, writable(7, 100), 0)
+    expect(table.primary).toBe(hasRestarted ? undefined : 1)
+  },
+)
+
+test('a former primary that replicates does not lead, even if it is writable and listed first', () => {
+  const table = new ServerTable(2, 10_000)
+  table.recordReport(0, writable(3, 100, 'running'), 0)
+  expect(table.primary).toBe(undefined)
+  table.recordReport(1, writable(7, 100), 0)
+  expect(table.primary).toBe(1)
 })
 
 test('a writable server that was seen replicating takes over only after a write of its own', () => {
@@ -111,7 +164,7 @@ test('every sequence of three failovers is followed, whatever the polls see of t
       if (hasWritten) at++
       if (isSeenReadOnly) table.recordReport(to, { ...writable(0, at), isPrimary: false }, 0)
       if (isFailureSeenFirst) table.markUnreachable(from)
-      table.recordReport(to, writable(8 - step, at), 0)
+      table.recordReport(to, writable(8 - step, at, 'ended'), 0)
       table.markUnreachable(from)
       expect(table.primary, `sequence ${sequence}, step ${step}`).toBe(to)
     }

@@ -1,5 +1,6 @@
 import type { LeftOut } from '../../ports/sql/database-server.ts'
 import { isReached, type Position } from './position.ts'
+import { Promotions } from './promotion.ts'
 
 /** The epoch number given to a replica that does not follow the current primary. It matches no primary's epoch. */
 const UNRELATED_EPOCH = -1
@@ -25,8 +26,15 @@ export interface ServerReport {
   readonly gtids?: { readonly server: string; readonly executed: string }
   /** Set if epoch numbers can only be compared for equality: a higher epoch does not mean a more recent primary. */
   readonly isUnordered?: true
-  /** The server accepts writes but still replicates, so a higher epoch does not show that it was promoted. */
-  readonly isWritableReplica?: boolean
+  /**
+   * On MariaDB and MySQL, whether the server replicates. `ended`: it has no source, or has continued the log with its own
+   * writes. `unknown`: it is stopped, or the user may not see its state.
+   */
+  readonly replication?: 'running' | 'ended' | 'unknown'
+  /** Set for a MariaDB server that lacks `read_only`, even if it reports as a replica. */
+  readonly isWritable?: boolean
+  /** On PostgreSQL, identifies the database's logical subscriptions, if it has any. */
+  readonly subscriptions?: string
   /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
   readonly hidesPosition?: true
 }
@@ -58,11 +66,13 @@ interface Sample {
 export class ServerTable {
   readonly #servers: readonly Server[]
   readonly #lagMsMax: number
+  readonly #promotions: Promotions
   /** Samples of the primary's position, oldest first. */
   #samples: Sample[] = []
   #primary: number | undefined
 
-  constructor(count: number, lagMsMax: number) {
+  /** The first `primaryCount` servers are listed as the primary, and the others as replicas. */
+  constructor(count: number, lagMsMax: number, primaryCount = 1) {
     this.#servers = Array.from({ length: count }, () => ({
       report: undefined,
       isUnreachable: false,
@@ -70,6 +80,7 @@ export class ServerTable {
       mismatch: undefined,
     }))
     this.#lagMsMax = lagMsMax
+    this.#promotions = new Promotions(count, primaryCount)
   }
 
   /**
@@ -94,13 +105,12 @@ export class ServerTable {
    */
   recordReport(index: number, report: ServerReport, sentAtMs: number): void {
     const server = this.#servers[index]!
+    const isChosen = index === this.#primary
+    this.#promotions.record(index, report, { isChosen, mayHaveRestarted: server.isUnreachable })
     // Unordered epochs cannot choose between writable servers, and the fastest response must not.
     const isFirstContact = server.report === undefined && !server.isUnreachable
     if (report.isUnordered && report.isPrimary && index === 0 && isFirstContact) this.#primary = 0
-    // A former primary may have caught up and been promoted again while it was unreachable.
-    const before = server.isUnreachable && !server.report?.isWritableReplica ? undefined : server.report
-    const isReplicating = index !== this.#primary && isSeenReplicating(before, report)
-    server.report = isReplicating ? { ...report, isWritableReplica: true } : report
+    server.report = report
     server.isUnreachable = false
     this.#choosePrimary()
     if (index === this.#primary) this.#sample(sentAtMs, report.position)
@@ -112,11 +122,9 @@ export class ServerTable {
     this.#choosePrimary()
   }
 
-  /** Whether this server accepts writes although it should not, so that it may be taken for the primary. */
-  isWritableReplica(index: number): boolean {
-    const { report, isUnreachable, mismatch } = this.#servers[index]!
-    if (!report?.isUnordered) return report?.isWritableReplica === true
-    return report.isPrimary && index !== this.#primary && !isUnreachable && mismatch !== 'another-database'
+  /** Says why a server that accepts writes is not taken for the primary, as a clause that follows its name. */
+  objectionTo(index: number): string | undefined {
+    return this.#promotions.objectionTo(index)
   }
 
   /** Why this replica must not serve reads, or undefined if it may. */
@@ -127,8 +135,7 @@ export class ServerTable {
     const primary = this.primaryReport
     if (report.hidesPosition || primary?.hidesPosition) return 'no-position'
     // Without a primary, lag cannot be measured, and a stale read is better than none.
-    if (primary === undefined) return undefined
-    if (mismatch !== undefined) return mismatch
+    if (mismatch !== undefined || primary === undefined) return mismatch
     if (this.#servers[this.#primary!]!.isUnreachable) return undefined
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
@@ -151,8 +158,8 @@ export class ServerTable {
         isUnreachable: true,
       }
       if (report?.isPrimary !== true || isForeign(report, this.reportOf(0))) return -1
-      if (report.isUnordered && report.isWritableReplica) return 0
-      const isOrdered = hasEpochs && !report.isUnordered && !report.isWritableReplica
+      if (this.objectionTo(index!) !== undefined) return -1
+      const isOrdered = hasEpochs && !report.isUnordered
       return (isOrdered ? 2 * report.position.epoch : 0) + (isUnreachable ? 0 : 1)
     }
     if (rank(this.#primary) < 0) this.#primary = undefined
@@ -166,7 +173,8 @@ export class ServerTable {
   #mismatchOf(report: ServerReport): LeftOut | undefined {
     const primary = this.primaryReport
     if (isForeign(report, this.reportOf(0) ?? primary)) return 'another-database'
-    if (primary === undefined) return undefined
+    // A writable server would accept the writes that a read may hide.
+    if (primary === undefined) return report.isPrimary ? 'another-epoch' : undefined
     return this.#positionOf(report).epoch === primary.position.epoch ? undefined : 'another-epoch'
   }
 
@@ -188,19 +196,6 @@ export class ServerTable {
     const held = this.#samples.findLast((sample) => isReached(sample.position, position))
     if (held !== undefined) server.freshAtMs = Math.max(server.freshAtMs, held.atMs)
   }
-}
-
-/**
- * Whether the latest change of a writable server came from another server. Unprivileged users cannot see MySQL's
- * replication threads, but its unordered epoch changes with every transaction that it replicates.
- */
-function isSeenReplicating(
-  before: ServerReport | undefined,
-  { isUnordered, isPrimary, position }: ServerReport,
-): boolean {
-  if (!isUnordered || !isPrimary || !before?.isPrimary) return false
-  if (position.at === before.position.at) return before.isWritableReplica === true
-  return position.epoch !== before.position.epoch
 }
 
 /** Whether a server holds another database than `own`, the server that was configured as the primary. */

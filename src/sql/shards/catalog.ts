@@ -38,9 +38,10 @@ export class Catalog {
     return row && nest([...this.#grammar.wordsOf(row.definition ?? '')])
   }
 
-  /** A table that `rebalance` has not listed counts as sharded. */
-  sourceOf(table: string): Source {
+  /** Undefined for a table that `rebalance` has not listed. */
+  sourceOf(table: string): Source | undefined {
     const key = this.#keys.get(table)
+    if (key === undefined) return undefined
     const own = this.#rows.columns.filter(({ owner }) => this.#plain(owner) === table)
     const columns = new Map<string, Column>()
     for (const row of own) {
@@ -54,8 +55,7 @@ export class Catalog {
       const { anchors = [], isRequired = false } = columns.get(this.#plain(key)) ?? {}
       columns.set(this.#plain(key), { anchors: [...anchors, 'shard key'], isRequired })
     }
-    const isDeclared = key !== undefined
-    return { alias: table, isSharded: key !== null, isDeclared, columns, isComplete: own.length > 0 }
+    return { alias: table, isSharded: key !== null, columns, isComplete: own.length > 0 }
   }
 
   /** Each shard enforces foreign keys, so a row is on the shard of the one row that it refers to. */

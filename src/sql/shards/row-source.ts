@@ -34,8 +34,7 @@ const BEFORE_OPERAND = /^(and|or|not|when|then|else|,)$/
 const NOT_INSPECTED = /^(union|intersect|except|over|rollup)$/
 const CUT = /^(limit|offset|fetch)$/
 
-const SAME_EVERYWHERE = { isSharded: false, isDeclared: true, columns: new Map(), isComplete: false }
-const UNDECLARED = { ...SAME_EVERYWHERE, isSharded: true, isDeclared: false }
+const SAME_EVERYWHERE = { isSharded: false, columns: new Map(), isComplete: false }
 
 interface Scope {
   /** The common table expressions. */
@@ -54,24 +53,33 @@ interface Query extends Source {
 
 /** Finds where the rows of one statement come from, and refuses it if it relates rows of different shards. */
 export class RowSources {
-  /** The tables, views and functions whose use could not be checked. */
-  readonly unchecked = new Set<string>()
-  /** Whether the statement names a table or view that the catalog lacks. */
-  hasUnknownName = false
   readonly #catalog: Catalog
   readonly #aggregates: ReadonlySet<string>
+  readonly #tableReaders: ReadonlySet<string> | undefined
   /** The sources that an outer join may pad with nulls. */
   readonly #nullable = new Set<Source>()
   readonly #openViews = new Set<string>()
 
-  constructor(catalog: Catalog, aggregates: ReadonlySet<string>) {
+  constructor(catalog: Catalog, aggregates: ReadonlySet<string>, tableReaders?: ReadonlySet<string>) {
     this.#catalog = catalog
     this.#aggregates = aggregates
+    this.#tableReaders = tableReaders
   }
 
   /** Whether exactly one shard produces each row of the statement. */
   isSharded(words: readonly string[]): boolean {
-    return this.#query(nest(words), TOP).isSharded
+    const nodes = nest(words)
+    this.#checkCalls(nodes)
+    return this.#query(nodes, TOP).isSharded
+  }
+
+  #checkCalls(nodes: Nodes): void {
+    for (const [i, node] of nodes.entries()) {
+      if (typeof node === 'string') continue
+      const name = nameOf(nodes[i - 1])
+      if (this.#tableReaders?.has(name)) refuseFunction(name, 'declare it immutable if it reads none')
+      this.#checkCalls(node)
+    }
   }
 
   /** A subquery that is tied to the shard key of an outer row finds all its rows locally, so it is not sharded. */
@@ -105,7 +113,6 @@ export class RowSources {
     return {
       alias: sharded[0]!.alias,
       isSharded: true,
-      isDeclared: sources.every(({ isDeclared }) => isDeclared),
       columns: new Map(columns),
       isComplete: false,
       selected: split(select).some((term) => term.at(-1) === '*') ? [] : columns.map(([, column]) => column),
@@ -146,7 +153,6 @@ export class RowSources {
       const query = this.#query(node, { ...scope, outer: visible })
       if (!query.isSharded) continue
       if (!visible.some(({ isSharded }) => isSharded)) refuseCopies(nodes.includes('exists'))
-      if (hasUndeclared([query, ...visible])) continue
       const operands = operandsOfIn(nodes.slice(0, i)).map((term) => this.#column(term, sources, scope.outer))
       // A null on another shard would turn false into null.
       const isExact =
@@ -209,8 +215,7 @@ export class RowSources {
     this.#checkLinked(padded, links)
     if (!kept.some(({ isSharded }) => isSharded)) return new Padding(padded)
     const across = found.find(([one, other]) => padded.includes(one) !== padded.includes(other))
-    if (across !== undefined) links.push(across)
-    else if (!hasUndeclared([...kept, ...padded])) refuseUnlinked(padded[0]!.alias)
+    links.push(across ?? refuseUnlinked(padded[0]!.alias))
     return undefined
   }
 
@@ -229,8 +234,8 @@ export class RowSources {
     if (Array.isArray(after[0])) {
       this.#checkSubqueries(after, [], lateral)
       // Any function but a built-in generator may read a sharded table.
-      const source = GENERATOR.test(alias) ? { ...SAME_EVERYWHERE, alias } : this.#opaque(alias)
-      return [aliased(source, after.slice(1))]
+      if (!GENERATOR.test(alias)) refuseFunction(alias, 'call it on one shard with on(id)')
+      return [aliased({ ...SAME_EVERYWHERE, alias }, after.slice(1))]
     }
     if (first === 'dual') return [{ ...SAME_EVERYWHERE, alias }]
     const common = isQualified ? undefined : scope.named.get(alias)
@@ -240,16 +245,21 @@ export class RowSources {
   }
 
   #table(name: string): Source {
-    if (!this.#catalog.has(name)) this.hasUnknownName = true
     const definition = this.#catalog.definitionOf(name)
-    if (definition === undefined) {
-      const source = this.#catalog.sourceOf(name)
-      // It may be a reference table, of which each shard would return its copy.
-      if (!source.isDeclared) this.unchecked.add(name)
-      return source
-    }
+    if (definition === undefined) return this.#catalog.sourceOf(name) ?? refuseUndeclared(name)
+    if (definition.length === 0)
+      refuseMerge(
+        `the definition of the view ${name} is hidden`,
+        'grant SHOW VIEW, or select from its tables',
+      )
     const isSimple = isQuery(definition) && !this.#openViews.has(name) && this.#isSimple(definition)
-    if (!isSimple) return this.#opaque(name)
+    if (!isSimple) {
+      refuseMerge(
+        `the view ${name} has a set operation, a window, or a subquery that limits or combines rows, which each shard would compute from its own rows`,
+        'select from its tables, or ask one shard with on(id)',
+      )
+    }
+    this.#checkCalls(definition)
     this.#openViews.add(name)
     const query = this.#query(definition, TOP)
     this.#openViews.delete(name)
@@ -257,7 +267,6 @@ export class RowSources {
     const isCombined =
       definition.includes('group') || definition[1] === 'distinct' || this.#aggregatesIn(definition)
     if (!query.isSharded || (!isCut && (!isCombined || query.hasLocalGroups))) return query
-    if (!query.isDeclared) return this.#opaque(name)
     return refuseMerge(
       `the view ${name} limits or combines rows, which each shard does separately`,
       'select from its tables, or group the view by the shard key',
@@ -281,21 +290,13 @@ export class RowSources {
     )
   }
 
-  #opaque(alias: string): Source {
-    this.unchecked.add(alias)
-    return { ...UNDECLARED, alias }
-  }
-
   #checkLinked(sources: Sources, links: readonly Link[]): void {
     const sharded = sources.filter(({ isSharded }) => isSharded)
     const linked = reachable(sharded.slice(0, 1), links)
     const apart = sharded.find((source) => !linked.has(source))
-    if (apart !== undefined && !hasUndeclared(sources)) refuseUnlinked(apart.alias)
+    if (apart !== undefined) refuseUnlinked(apart.alias)
   }
 }
-
-/** How undeclared sources relate cannot be checked. They are listed in `unchecked` instead. */
-const hasUndeclared = (sources: Sources): boolean => sources.some(({ isDeclared }) => !isDeclared)
 
 function aliased(source: Source, nodes: Nodes): Source {
   const [alias, columns] = nodes[0] === 'as' ? nodes.slice(1) : nodes
@@ -311,6 +312,20 @@ function operandsOfIn(nodes: Nodes): readonly Nodes[] {
   if (last !== 'in' && !(before === '=' && is(last, /^(any|some)$/))) return []
   const operand = nodes.slice(0, last === 'in' && before !== 'not' ? -1 : -2)
   return termsOfRow(split(operand, BEFORE_OPERAND).at(-1)!)
+}
+
+function refuseUndeclared(table: string): never {
+  refuseMerge(
+    `${table} is not declared, so it is unknown which shards hold its rows`,
+    `call rebalance with all tables after each migration, as in { ${table}: 'its_shard_key' }, or { ${table}: null } for a reference table`,
+  )
+}
+
+function refuseFunction(name: string, alternative: string): never {
+  refuseMerge(
+    `the function ${name} may read tables, of which each shard would see only its own rows`,
+    `write its query in the search, or ${alternative}`,
+  )
 }
 
 function refuseUnlinked(alias: string): never {

@@ -134,6 +134,12 @@ export class ShardRouter {
     }
   }
 
+  /** Reads the declared tables from the store, because declaring one does not make the shards reject an older map. */
+  readonly reloadTables = async (): Promise<ShardTables | undefined> => {
+    const map = await this.#reload({ discovers: false })
+    return map.tables ?? map.copies
+  }
+
   async rebalance(tables: ShardTables, options: ShardRebalanceOptions): Promise<void> {
     const { without = [] } = options
     const shards = this.#dialect.shards.filter((shard) => !without.includes(shard))

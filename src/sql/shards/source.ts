@@ -15,8 +15,6 @@ export interface Source {
   readonly alias: string
   /** Whether each of its rows is produced by exactly one shard. */
   readonly isSharded: boolean
-  /** False if its placement is unknown, so that joins with it cannot be checked. */
-  readonly isDeclared: boolean
   readonly columns: ReadonlyMap<string, Column>
   /** Whether `columns` lists every column. */
   readonly isComplete: boolean

@@ -230,6 +230,7 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
           `grant ${isMysql ? 'connection_admin' : 'read_only admin'} on *.* to operators`,
           `create user ${account}`,
           `grant all on app.* to ${account}`,
+          `grant ${isMysql ? 'replication client' : 'slave monitor'} on *.* to operators`,
           `grant operators to ${account}`,
           `set default role operators ${isMysql ? 'to' : 'for'} ${account}`,
         ])
@@ -285,7 +286,7 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
       await servers.cutOff(['2'])
       await expect.poll(async () => (await db.status()).map(({ role }) => role)).not.toContain('unknown')
       expect(await rows(db.primary, 'select @@server_id as id')).toEqual([{ id: 1 }])
-      expect(logger.warn.mock.calls.map(([{ event }]) => event)).toEqual(['replica-writable'])
+      expect(logger.warn.mock.calls.map(([{ event }]) => event)).toEqual(['replica-diverged'])
     } finally {
       await servers.query('2', 'set global read_only = 1')
       await servers.cutOff([])
@@ -356,7 +357,7 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
     }
   })
 
-  const HALF = 'insert into once values (1); start transaction read only; delete from once;'
+  const HALF = 'insert into once values (1); start transaction read only; delete from once; commit;'
   test.for(
     [
       HALF,

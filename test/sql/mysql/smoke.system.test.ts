@@ -20,6 +20,7 @@ test.runIf(testedMysql.isInstalled())(
     const shards = { a: new URL('/a', server.urls[0]).href, b: new URL('/b', server.urls[0]).href }
     await using dure = newDure()
     await using shop = dure.databases({ kind: 'mysql', shards })
+    await shop.rebalance({ users: 'id' })
     const insert = `insert into users values (?, 12345678901234567890.01, uuid_to_bin(uuid()),
       json_object('price', 1.50, 'tags', json_array('😀', 0.1e0, curdate())))`
     for (let id = 0; id < 10; id++) await shop.on(id).pool.promise().query(insert, [id])

@@ -56,9 +56,10 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
     for (const id of IDS) await shop.on(id).pool.query(text.replaceAll('$C', String(id)))
   }
   const expectReachable = async (shop: ShardedDatabase) => {
-    expect(await shop.search((pool) => pool.query('select c from o'), { orderBy: 'c' })).toEqual(
-      IDS.map((c) => ({ c })),
-    )
+    // A search needs the declaration, which a refused rebalance does not store and a new store lacks.
+    const found: { c: number }[] = []
+    await shop.each(async ({ primary }) => found.push(...(await primary.query('select c from o')).rows))
+    expect(found.sort((one, other) => one.c - other.c)).toEqual(IDS.map((c) => ({ c })))
     for (const c of IDS)
       expect((await shop.on(c).pool.query('select c from o where c = $1', [c])).rows).toEqual([{ c }])
   }
@@ -289,6 +290,10 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
     for (const on of [store, newStore()]) {
       await using later = open({}, on)
       await expectReachable(later)
+      const search = () => later.search((pool) => pool.query('select c from o'))
+      await expect(search()).rejects.toThrow('o is not declared')
+      await later.rebalance({ o: 'c' })
+      expect(await search()).toHaveLength(IDS.length)
     }
     await using partial = open({}, newStore(), 'a')
     await expect(partial.on(1).pool.query('select 1')).rejects.toThrow('Name every shard that has rows')

@@ -13,6 +13,7 @@ import { SqlSession } from '../../../src/sql/replicas/sql-sessions.ts'
 import { ShardMaps } from '../../../src/sql/shards/shard-map.ts'
 import { ask } from '../../support/servers/ask.ts'
 import { requirePostgres } from '../../support/servers/postgres-server.ts'
+import { idsByShard } from '../shard-servers.ts'
 
 const { clock, timer } = nodeTime
 const tables = { customer: 'id', bought: 'customer', country: null }
@@ -47,6 +48,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
           primary key (customer, place))`),
     )
   const fill = async (shop: ShardedDatabase, count: number) => {
+    await shop.rebalance(tables)
     const lanes = Array.from({ length: 8 }, async (_, lane) => {
       for (let id = lane; id < count; id += 8) {
         const { pool } = shop.on(id)
@@ -304,6 +306,8 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     const table = 'create table line (id int, amount numeric, ratio float8, word text, day date)'
     await whole.pool.query(table)
     await shop.each(({ pool }) => pool.query(table))
+    await shop.rebalance({ line: 'id' })
+    const owned = idsByShard('abc')
     const nullOr = (...values: string[]) => fc.constantFrom(null, ...values)
     const row = fc.record({
       shard: fc.constantFrom('a', 'b', 'c'),
@@ -319,7 +323,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       fc.nat(12),
       fc.constantFrom('asc', 'desc'),
       async (drawn, limit, way) => {
-        const rows = drawn.map((each, id) => ({ ...each, id }))
+        const rows = drawn.map((each, i) => ({ ...each, id: owned[each.shard]![i] }))
         const replace = (pool: Pool, by: typeof rows) =>
           pool.query(
             'with gone as (delete from line) insert into line select * from json_populate_recordset(null::public.line, $1)',

@@ -113,22 +113,56 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       for (const id of IDS) await shop.on(id, `insert into orders values (${id})`)
       expect(await b.query('select * from orders')).not.toEqual([])
       expect(warnings()).toEqual([])
-      await shop.search('select x.customer from orders x, orders y')
-      expect(warnings()).toEqual(['shard-keys-unknown'])
+      await expect(shop.search('select x.customer from orders x, orders y')).rejects.toThrow(
+        'orders is not declared',
+      )
       await shop.rebalance({ orders: 'customer' })
       await expectReachable(shop)
     })
 
-    test('a search of an undeclared table warns, because it may be a reference table', async () => {
+    test('a search of an undeclared table is refused, because it may be a reference table', async () => {
       await b.query(SCHEMA)
       await onBoth('delete from orders; delete from products')
       await using shop = open()
       await shop.on(1, 'select 1')
       await onBoth(PRODUCTS)
-      await shop.search('select * from products')
-      expect(warnings()).toEqual(['shard-keys-unknown'])
+      await expect(shop.search('select * from products')).rejects.toThrow('products is not declared')
       await shop.rebalance(tables)
       await expect(shop.search('select * from products')).rejects.toThrow('its own copy')
+    })
+
+    test('a search learns of a table that another process has declared', async () => {
+      await b.query(`${SCHEMA}; ${PRODUCTS}`)
+      await using shop = open()
+      await using other = open()
+      await shop.rebalance(tables)
+      await onBoth('create table notes (customer int)')
+      const join = 'select o.customer from orders o left join notes n on n.customer = o.customer'
+      await expect(other.search(join)).rejects.toThrow('notes is not declared')
+      await shop.rebalance({ ...tables, notes: 'customer' })
+      expect(await other.search(join)).toHaveLength(IDS.length)
+    })
+
+    test('a search refuses a function or a view that each shard would compute from its own rows', async () => {
+      await b.query(`${SCHEMA}; ${PRODUCTS}`)
+      const top = 'select * from orders order by customer limit 3'
+      await onBoth(`create view best as select * from (${top}) three`)
+      if (isPostgres)
+        await onBoth(`create function top3() returns setof orders stable language sql as '${top}';
+          create function total() returns bigint stable language sql as 'select count(*) from orders';
+          create function twice(int) returns int immutable language sql as 'select 2 * $1';
+          create view shares as select customer, total() from orders`)
+      await using shop = open()
+      await shop.rebalance(tables)
+      await expect(shop.search('select * from best')).rejects.toThrow('the view best has')
+      if (!isPostgres) return
+      for (const text of [
+        'select * from top3()',
+        'select customer, total() from orders',
+        'select * from shares',
+      ])
+        await expect(shop.search(text), text).rejects.toThrow('may read tables')
+      expect(await shop.search('select twice(customer), now() from orders')).toHaveLength(IDS.length)
     })
 
     test('a search checks a view again after it was redefined', async () => {

@@ -17,7 +17,7 @@ const USERS = `set sql_log_bin = 0;
 create database if not exists app;
 create user if not exists app@'127.0.0.1', root@'127.0.0.1';
 grant all on app.* to app@'127.0.0.1';
-grant xa_recover_admin on *.* to app@'127.0.0.1';
+grant xa_recover_admin, replication client on *.* to app@'127.0.0.1';
 grant all on *.* to root@'127.0.0.1' with grant option;
 `
 

@@ -26,6 +26,7 @@ alter user root@'127.0.0.1' identified by '${rootPassword}', root@localhost iden
 create database if not exists app;
 create user if not exists app@'127.0.0.1';
 grant all on app.* to app@'127.0.0.1';
+grant slave monitor on *.* to app@'127.0.0.1';
 `
 
 export interface TestMariadbOptions {

@@ -1,7 +1,11 @@
 import { EventEmitter } from 'node:events'
 import type { Connection } from 'mysql2'
+import { poolTransactionError } from '../../../replicas/pool-transaction.ts'
 import type { Driver } from './driver.ts'
+import { leavesTransactionOpen } from './open-transaction.ts'
 import { type Callback, readArguments, type Statement, type StatementResult } from './statement.ts'
+
+const CHECK_OUT = 'pool.getConnection()'
 
 /** A checked-out connection with the API of a mysql2 connection. Subclasses decide where its statements go. */
 export abstract class CheckedOutConnection extends EventEmitter {
@@ -32,6 +36,30 @@ export abstract class CheckedOutConnection extends EventEmitter {
 
   execute(options: string | { readonly sql: string }, values?: unknown, callback?: unknown): EventEmitter {
     return this.#send(readArguments('execute', options, values, callback))
+  }
+
+  /** Runs a query of the pool itself, which must not leave a transaction open. */
+  runAndRelease({ statement, callback }: ReturnType<typeof readArguments>): EventEmitter {
+    const isRefused = leavesTransactionOpen(statement.text)
+    if (!isRefused && callback === undefined && statement.method === 'query')
+      return this.#stream(statement).once('end', () => this.release())
+    const result = isRefused
+      ? Promise.reject(poolTransactionError('the query was not run', CHECK_OUT))
+      : this.run(statement).then((response) => this.#refuseIfOpen(response))
+    const command =
+      callback === undefined ? emitResult(result, new EventEmitter()) : commandOf(result, callback)
+    return command.once('end', () => this.release())
+  }
+
+  /** Whether the latest response showed an open transaction that the statement's text may not reveal. */
+  protected get reportsTransaction(): boolean {
+    return false
+  }
+
+  #refuseIfOpen(response: StatementResult): StatementResult {
+    if (!this.reportsTransaction) return response
+    this.destroy()
+    throw poolTransactionError('the transaction was rolled back', CHECK_OUT)
   }
 
   beginTransaction(callback?: unknown): EventEmitter {

@@ -13,6 +13,10 @@ export interface GtidDialect extends ProbeQueries {
   readonly otherKind: string
   /** The global privileges that let a user write despite `read_only`, and how to make a switchover safe. */
   readonly readOnlyBypass: { readonly privileges: readonly string[]; readonly remedy: string }
+  /** Lists the server's replication sources, if the user has this global privilege. */
+  readonly sources: { readonly sql: string; readonly privilege: string }
+  /** Returns a row only if the server replicates, without privileges. Unneeded if `report` shows that. */
+  readonly applier?: string
   /** A statement that makes the server report the GTID of each write in its response. */
   readonly track: string
   /** A query for the primary's position in the binary log. */

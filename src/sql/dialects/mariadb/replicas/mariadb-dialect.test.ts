@@ -5,7 +5,7 @@ import { mysqlDialect } from './mysql-dialect.ts'
 
 const common = { system: 7, domain: 0, following: 'OFF' }
 const primary = (server: number, written: string, replayed = '') =>
-  readReport({ ...common, server, is_read_only: 0, written, replayed })
+  readReport({ ...common, server, is_read_only: 0, written, replayed, replication: 'ended' })
 const replica = (server: number, replayed: string) =>
   readReport({ ...common, server, is_read_only: 1, following: 'ON', written: replayed, replayed })
 
@@ -22,6 +22,17 @@ test('after a failover the promoted server leads, and replicas answer that have 
   table.recordReport(1, primary(2, '0-1-43,0-2-44', '0-1-43'), 0)
   table.recordReport(2, replica(3, '0-2-44'), 0)
   expect(leftOut()).toEqual(['another-epoch', undefined, 'another-epoch'])
+})
+
+test('a writable replica that is stopped leads only after a write of its own', () => {
+  const table = new ServerTable(2, 10_000)
+  const stopped = (written: string) =>
+    readReport({ ...common, server: 2, is_read_only: 0, written, replayed: '0-1-43' })
+  table.recordReport(0, primary(1, '0-1-45'), 0)
+  table.recordReport(1, stopped('0-1-43'), 0)
+  expect(table.primary).toBe(0)
+  table.recordReport(1, stopped('0-1-43,0-2-44'), 0)
+  expect(table.primary).toBe(1)
 })
 
 test('epochs grow when a server leads again, and changes of other domains count for nothing', () => {
@@ -51,7 +62,7 @@ test('on MySQL a replica answers only if it has exactly what the primary got fro
   const before = report('a', 0, 'a:1-45')
   table.recordReport(0, before, 0)
   table.markUnreachable(0)
-  table.recordReport(1, report('b', 0, 'a:1-43'), 0)
+  table.recordReport(1, { ...report('b', 0, 'a:1-43'), replication: 'ended' }, 0)
   table.recordReport(1, report('b', 0, 'a:1-43,\nb:1-2'), 0)
   for (const [i, executed] of ['a:1-43', 'a:1-43,\nb:1', 'a:1-45'].entries())
     table.recordReport(2 + i, report('c', 1, executed), 0)

@@ -5,6 +5,7 @@ import { systemOfShard } from '../../../shards/shard-map.ts'
 import { explainReportError } from './explain-report-error.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
+import { ReplicationQuery } from './replication-query.ts'
 import { PLAIN_ROWS } from './statement.ts'
 
 /**
@@ -36,7 +37,10 @@ export function readReport(row: Row): ServerReport {
   const system = Number(row.system).toString(36)
   const isWritable = /^(0|off)$/i.test(String(row.is_read_only))
   // `following` is off while a replica reconnects, but its applier keeps running.
-  const common = { system, isWritableReplica: isWritable && Number(row.appliers) > 0 }
+  const isRunning = Number(row.appliers) > 0 || String(row.following) === 'ON'
+  const asked = (row.replication ?? 'unknown') as NonNullable<ServerReport['replication']>
+  const replication = isRunning ? 'running' : asked
+  const common = { system, isWritable, replication }
   if (!isWritable || String(row.following) === 'ON') {
     const last = latest(replayed)
     const at = last?.at ?? 0n
@@ -46,7 +50,15 @@ export function readReport(row: Row): ServerReport {
   const before = latest([...written, ...replayed].filter((gtid) => gtid.server !== server))
   const position = { epoch: 1 + Number(before?.at ?? 0n), at: latest([...written, ...replayed])?.at ?? 0n }
   const instance = Number(row.instance).toString(36)
-  return { ...common, instance, isPrimary: true, position, lineage: lineageOf(server, before) }
+  const hasWrittenLast = position.at > (before?.at ?? 0n)
+  return {
+    ...common,
+    ...(hasWrittenLast && replication === 'unknown' && { replication: 'ended' }),
+    instance,
+    isPrimary: true,
+    position,
+    lineage: lineageOf(server, before),
+  }
 }
 
 const latest = (gtids: readonly Gtid[]): Gtid | undefined =>
@@ -70,6 +82,7 @@ export const mariadbDialect: GtidDialect = {
   report: REPORT_SQL,
   readReport,
   position: POSITION_SQL,
+  sources: { sql: 'show all slaves status', privilege: 'SLAVE MONITOR' },
   readPosition: ({ domain, replayed }) => positionIn(replayed, Number(domain)),
   // Waits until the replica has replayed `at`. The server ID in the GTID is a dummy, because `master_gtid_wait`
   // compares only the sequence numbers within a domain.
@@ -104,22 +117,32 @@ export function dialectOfShard(dialect: GtidDialect, shard: string): GtidDialect
   }
 }
 
-export function probeOf(dialect: GtidDialect, connect: (settings: ConnectionOptions) => Connection): Probe {
+/** `hasPeers`: other servers are listed, so the report must say whether this one replicates. */
+export function probeOf(
+  dialect: GtidDialect,
+  connect: (settings: ConnectionOptions) => Connection,
+  hasPeers: boolean,
+): Probe {
   return new Probe(dialect, async (onEnd) => {
     const connection = connect({ connectTimeout: PROBE_TIMEOUT_MS })
     connection.on('error', onEnd)
     connection.on('end', onEnd)
+    const rowsOf = (sql: string): Promise<readonly Row[]> =>
+      new Promise((resolve, reject) => {
+        connection.query<RowDataPacket[]>({ sql, ...PLAIN_ROWS, timeout: PROBE_TIMEOUT_MS }, (error, rows) =>
+          error === null
+            ? resolve(rows)
+            : reject(sql === dialect.report ? explainReportError(dialect, error) : error),
+        )
+      })
+    const replication = new ReplicationQuery(dialect, rowsOf)
     return {
-      rows: (sql) =>
-        new Promise((resolve, reject) => {
-          connection.query<RowDataPacket[]>(
-            { sql, ...PLAIN_ROWS, timeout: PROBE_TIMEOUT_MS },
-            (error, rows) =>
-              error === null
-                ? resolve(rows)
-                : reject(sql === dialect.report ? explainReportError(dialect, error) : error),
-          )
-        }),
+      async rows(sql) {
+        const rows = await rowsOf(sql)
+        return hasPeers && sql === dialect.report
+          ? [{ ...rows[0], replication: await replication.ask() }]
+          : rows
+      },
       end: () => connection.destroy(),
     }
   })

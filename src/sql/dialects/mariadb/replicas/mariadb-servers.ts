@@ -89,7 +89,7 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     return replica.isPrimary ? undefined : explainErrantTransactions(replica.gtids, primary.gtids)
   }
 
-  /** Checks once whether a demoted primary would reject this user's writes, on which a switchover relies. */
+  /** Checks once whether a demoted primary would reject this user's writes, and whether the user can see a promotion. */
   protected async refreshMetadata(server: MariadbServer): Promise<void> {
     if (this.#hasCheckedGrants || this.all.length === 1 || server !== this.all[this.table.primary ?? -1])
       return
@@ -97,15 +97,23 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     const risk = `a switchover that only sets read_only can leave acknowledged writes on the old primary. ${remedy}`
     try {
       // Unlike `information_schema`, this statement includes the privileges of active roles.
-      const found = (await server.probe.rows('show grants'))
-        .flatMap(
-          (row) => /^GRANT (.+?) ON \*\.\* /.exec(String(Object.values(row)[0]))?.[1]?.split(/, ?/) ?? [],
+      const granted = (await server.probe.rows('show grants')).flatMap(
+        (row) => /^GRANT (.+?) ON \*\.\* /.exec(String(Object.values(row)[0]))?.[1]?.split(/, ?/) ?? [],
+      )
+      const found = granted.find((privilege) => privileges.includes(privilege))
+      if (found !== undefined) this.risks.set('read-only-bypassed', `the user has ${found}, so ${risk}`)
+      const { privilege } = this.dialect.sources
+      if (!granted.some((each) => [privilege, 'ALL PRIVILEGES', 'SUPER'].includes(each)))
+        this.risks.set(
+          'promotion-hidden',
+          `the user cannot see whether a server replicates, so a process that starts after a failover may refuse the new primary. Grant ${privilege} on *.* to it`,
         )
-        .find((privilege) => privileges.includes(privilege))
-      if (found !== undefined) this.readOnlyBypass = `the user has ${found}, so ${risk}`
     } catch (error) {
       if (isBroken(error)) throw error
-      this.readOnlyBypass = `"show grants" failed with ${codeOf(error)}. If the user is an administrator, ${risk}`
+      this.risks.set(
+        'read-only-bypassed',
+        `"show grants" failed with ${codeOf(error)}. If the user is an administrator, ${risk}`,
+      )
     }
     this.#hasCheckedGrants = true
   }

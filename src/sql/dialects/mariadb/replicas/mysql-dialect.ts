@@ -35,7 +35,8 @@ function readReport(row: Row, replicaPositionOf: (row: Row) => bigint): ServerRe
   const epochOf = (server: string) => `${server} after ${without(server)}`
   const server = String(row.server)
   const gtids = { server, executed: sources.join() }
-  const common = { gtids, system: Number(row.name).toString(36), isUnordered: true } as const
+  const replication = (row.replication ?? 'unknown') as NonNullable<ServerReport['replication']>
+  const common = { gtids, replication, system: Number(row.name).toString(36), isUnordered: true } as const
   if (Number(row.is_read_only) === 1) {
     const lineage = [sources.join(), ...sources.map((source) => epochOf(source.split(':')[0]!))]
     return { ...common, isPrimary: false, position: { epoch: 0, at: replicaPositionOf(row) }, lineage }
@@ -75,6 +76,9 @@ const STATELESS: Omit<GtidDialect, 'readReport' | 'readPosition'> = {
   report: `${EXECUTED}, crc32(coalesce(database(), '')) as name, @@server_uuid as server, @@read_only as is_read_only,
     @@gtid_mode as mode, @@replica_preserve_commit_order as is_ordered`,
   position: EXECUTED,
+  sources: { sql: 'show replica status', privilege: 'REPLICATION CLIENT' },
+  // The function returns null without an applier, but also if the source names its log differently.
+  applier: `select 1 from dual where source_pos_wait(concat(substring_index(@@log_bin_basename, '/', -1), '.000001'), 4, 0.001) is not null`,
   track: "set session session_track_gtids = 'OWN_GTID'",
   primaryPosition: EXECUTED,
   clearsWarnings: true,

@@ -41,7 +41,7 @@ export function openServers({
     } = settings
     const connect = (own: ConnectionOptions) => driver.createConnection({ ...common, ...server, ...own })
     const { host, pathname } = new URL(uri)
-    return new MariadbServer(host + pathname, pool, probeOf(dialect, connect), dialect)
+    return new MariadbServer(host + pathname, pool, probeOf(dialect, connect, urls.length > 1), dialect)
   })
   return new MariadbServers(servers, dependencies)
 }
@@ -112,9 +112,7 @@ export function delegateConnections(
       const asked = readArguments(method, options, values, callback)
       const result = asked.callback && read?.(asked.statement)
       if (result !== undefined) return commandOf(result, asked.callback!)
-      const connection = connect(connectionConfig)
-      const command = connection[method](options, values, callback)
-      return command.once('end', () => connection.release())
+      return connect(connectionConfig).runAndRelease(asked)
     }
   const delegate = pool as unknown as Record<
     'getConnection' | 'releaseConnection' | 'query' | 'execute',

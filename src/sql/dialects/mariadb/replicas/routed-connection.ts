@@ -108,7 +108,11 @@ export class RoutedConnection extends CheckedOutConnection {
         if (!isReadOnly(error)) throw error
       }
     }
-    if (this.#route === 'replica') return send((await this.#hold()).client, statement)
+    if (this.#route === 'replica') {
+      const response = await send((await this.#hold()).client, statement)
+      this.#status = (headerOf(response) ?? lastHeaderOf(response))?.serverStatus ?? this.#status
+      return response
+    }
     const isFirst = this.#holding === undefined
     if (this.#route === 'by-statement' && (isFirst || this.#isHeldBySetting)) {
       if (!isFirst && !this.#isOpen && this.#servers.onlyReads(statement.text))
@@ -209,6 +213,10 @@ export class RoutedConnection extends CheckedOutConnection {
   /** Whether a transaction might be open. If so, returning the connection to the pool would pass it to the next user. */
   get #isOpen(): boolean {
     return (this.#status & IN_TRANSACTION) !== 0 || (this.#status & AUTOCOMMIT) === 0
+  }
+
+  protected override get reportsTransaction(): boolean {
+    return this.#isOpen
   }
 
   #hold(): Promise<ServerConnection<PoolConnection>> {

@@ -136,7 +136,7 @@ export class ShardedMariadb implements AsyncDisposable {
     this.#sources = new SourceCheck(
       mariadbGrammar,
       (shard) => this.#onPrimary(shard, async (connection) => readCatalog(await sqlRunner(connection))),
-      this.#router.warn,
+      this.#router.reloadTables,
     )
   }
 

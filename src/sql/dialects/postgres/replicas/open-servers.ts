@@ -3,12 +3,14 @@ import { serverNameOf, splitHosts } from '../../../../drivers/postgres/postgres-
 import { type Driver, urlPool } from '../../../../drivers/postgres/url-pool.ts'
 import { routedAddresses } from '../../../../drivers/routed-addresses.ts'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
+import { poolTransactionError } from '../../../replicas/pool-transaction.ts'
 import type { ServersDependencies } from '../../../replicas/servers-dependencies.ts'
 import { type OwnershipCheck, readWithOwnershipCheck } from './ownership-check.ts'
 import { PostgresServer } from './postgres-server.ts'
 import { PostgresServers } from './postgres-servers.ts'
 import { type Route, RoutedClient } from './routed-client.ts'
 import { promiseOrCallback, readArguments, type Statement } from './statement.ts'
+import { leavesTransactionOpen } from './statement-kind.ts'
 import { isStream } from './stream.ts'
 
 type CheckOutCallback = (
@@ -36,7 +38,8 @@ export function openServers({ driver, urls, settings, ...dependencies }: OpenSer
     const { pool, connect } = urlPool(driver, url, settings, dependencies.limits.connectMs)
     return new PostgresServer(serverNameOf(url), pool, connect)
   })
-  return new PostgresServers(servers, dependencies)
+  const primaryCount = new Set(splitHosts(urls[0]!).map((url) => serverNameOf(url))).size
+  return new PostgresServers(servers, { ...dependencies, primaryCount })
 }
 
 /**
@@ -96,6 +99,16 @@ const poolConnect = (checkOut: () => Promise<RoutedClient>): Pool['connect'] =>
     return undefined
   }) as Pool['connect']
 
+/** pg's `Pool.query`, except that it refuses a query that would leave a transaction open. */
+const queryOutsideTransaction = (driver: Driver): Pool['query'] =>
+  function (this: Pool, config: string | QueryConfig, values?: unknown, callback?: unknown): unknown {
+    const text = typeof config === 'string' ? config : config?.text
+    if (typeof text !== 'string' || !leavesTransactionOpen(text))
+      return Reflect.apply(driver.Pool.prototype.query, this, [config, values, callback])
+    const refusal = poolTransactionError('the query was not run', 'pool.connect()')
+    return promiseOrCallback(Promise.reject(refusal), readArguments(config, values, callback).callback)
+  } as Pool['query']
+
 /** A pg pool that hands out the clients returned by `checkOut`. */
 export function delegatingPool(
   driver: Driver,
@@ -113,6 +126,7 @@ export function delegatingPool(
   })
   return Object.defineProperties(new driver.Pool(), {
     connect: { value: poolConnect(checkOut), writable: true },
+    query: { value: queryOutsideTransaction(driver), writable: true },
     end: { value: end },
     totalCount: sum(({ totalCount }) => totalCount),
     idleCount: sum(({ idleCount }) => idleCount),

@@ -4,7 +4,8 @@ import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 
 const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint::text as started,
-  pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version, current_database() as database`
+  pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version, current_database() as database,
+  (select string_agg(s.subname, ',' order by s.subname) from pg_subscription s join pg_database d on d.oid = s.subdbid and d.datname = current_database()) as subscriptions`
 
 /**
  * Queries a server's system identifier, replication role, WAL position and timeline. It also returns the start time, to
@@ -86,6 +87,7 @@ export const readReport = (row: Row): ServerReport => ({
   instance: BigInt(row.started as string).toString(36),
   database: row.database as string,
   isPrimary: row.is_replica !== 'true',
+  ...(typeof row.subscriptions === 'string' && { subscriptions: row.subscriptions }),
   ...(row.hides_position !== undefined && { hidesPosition: true }),
   // The position is null on a replica that has replayed nothing yet.
   position: { epoch: Number(row.epoch), at: BigInt((row.at as string | null) ?? 0) },

@@ -20,6 +20,7 @@ const WITHOUT_EFFECT = [
 export class StatementClassifier {
   #withoutSideEffects: ReadonlySet<string> = new Set()
   #aggregates: ReadonlySet<string> = new Set()
+  #tableReaders: ReadonlySet<string> = new Set()
   readonly #cache = new StatementCache((text) =>
     isReadOnlyStatement(text, (name) => this.#withoutSideEffects.has(name)),
   )
@@ -33,6 +34,11 @@ export class StatementClassifier {
   /** The names of the server's aggregate functions. Each reload from the catalog creates a new set. */
   get aggregates(): ReadonlySet<string> {
     return this.#aggregates
+  }
+
+  /** The names of the application's own functions that are not `immutable`, and so may read tables. */
+  get tableReaders(): ReadonlySet<string> {
+    return this.#tableReaders
   }
 
   /**
@@ -49,8 +55,9 @@ export class StatementClassifier {
 
   async #read(probe: Probe): Promise<void> {
     const rows = await probe.rows(
-      `select proname, bool_and(provolatile <> 'v') as is_harmless, bool_or(prokind in ('a', 'w')) as is_gathering
-      from pg_proc group by proname`,
+      `select proname, bool_and(provolatile <> 'v') as is_harmless, bool_or(prokind in ('a', 'w')) as is_gathering,
+        bool_or(provolatile <> 'i' and pronamespace <> 'pg_catalog'::regnamespace and objid is null) as may_read
+      from pg_proc p left join pg_depend on classid = 'pg_proc'::regclass and objid = p.oid and deptype = 'e' group by proname`,
     )
     const named = (quality: string): readonly string[] =>
       rows.filter((row) => row[quality] === true).map(({ proname }) => proname as string)
@@ -58,6 +65,7 @@ export class StatementClassifier {
     const harmless = named('is_harmless').filter((name) => name !== 'pg_backend_pid')
     this.#withoutSideEffects = new Set([...harmless, ...WITHOUT_EFFECT])
     this.#aggregates = new Set(named('is_gathering'))
+    this.#tableReaders = new Set(named('may_read'))
     this.#cache.clear()
     this.#readAtMs = performance.now()
   }

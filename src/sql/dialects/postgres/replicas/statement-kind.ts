@@ -19,6 +19,7 @@ const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
   [/^(savepoint|release|rollback (\w+ )?to) /, 'savepoint'],
   [/^(rollback|abort) /, 'rollback'],
 ]
+const OPENING_WORD = /\b(begin|start)\b/i
 const ENDING_WORD = /\b(commit|rollback|abort|end|prepare)\b/i
 const ENDING_AFTER_SEMICOLON = /;\s*(commit|rollback|abort|end)\b/i
 
@@ -42,6 +43,17 @@ export function endsTransaction(text: string): boolean {
   if (partsOf(text).some(({ kind }) => isEnding(kind))) return true
   // Without `standard_conforming_strings`, the server accepts literals that the tokenizer does not.
   return ENDING_AFTER_SEMICOLON.test(text) && [...wordsOf(text)].includes('')
+}
+
+/** Whether a query that starts outside a transaction ends inside one. */
+export function leavesTransactionOpen(text: string): boolean {
+  if (!OPENING_WORD.test(text)) return false
+  let isOpen = false
+  for (const part of partsOf(text)) {
+    if (part.kind === 'begin') isOpen = true
+    else if (isEnding(part.kind)) isOpen &&= / and chain( ;)?$/.test([...wordsOf(part.text)].join(' '))
+  }
+  return isOpen
 }
 
 /** Whether a query may have committed some of its work although it failed. */

@@ -130,7 +130,7 @@ export class ShardedDatabase implements AsyncDisposable {
     this.#sources = new SourceCheck(
       postgresGrammar,
       (shard) => this.#onPrimary(shard, (client) => readCatalog(sqlRunner(client))),
-      this.#router.warn,
+      this.#router.reloadTables,
     )
   }
 
@@ -163,7 +163,7 @@ export class ShardedDatabase implements AsyncDisposable {
    *
    * Guarantee: the result equals that of one database holding all rows. Each row is seen once, even during a move. A
    * query that cannot be merged exactly is rejected as `invalid`, with the reason. Joins and subqueries are checked
-   * against the shard keys that `rebalance` was given; until then, they match only rows on the same shard.
+   * against the shard keys that `rebalance` was given, and a table that it has not declared is rejected.
    */
   async search<Row extends object>(
     run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
@@ -173,10 +173,10 @@ export class ShardedDatabase implements AsyncDisposable {
     const found = await this.#router.queryAll((map, shard) => this.#queryShard(map, shard, run))
     const { tables } = found
     const { asked, options, restore } = withColumnNames(found.asked, given)
-    const { aggregates } = this.#serversOf(asked[0]!.shard).classifier
+    const { aggregates, tableReaders } = this.#serversOf(asked[0]!.shard).classifier
     const plans = checkMergeable(asked, options, aggregates, postgresGrammar)
     const { combine } = options
-    await this.#sources.check({ asked, plans, combine, tables, aggregates })
+    await this.#sources.check({ asked, plans, combine, tables, aggregates, tableReaders })
     for (const plan of new Set(plans)) {
       const { shard, fields } = asked[plans.indexOf(plan)]!
       const { pool } = this.#databases.get(shard)!
