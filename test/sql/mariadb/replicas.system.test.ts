@@ -320,6 +320,25 @@ describe.runIf(tested.isInstalled())(`a ${tested.name} with replicas`, { timeout
     })
   })
 
+  test('a select whose response was lost is repeated only if its function does not write', async () => {
+    await using door = await TcpDoor.before(new URL(servers.urls[0]!).host)
+    await using db = dure.databases({ kind, primary: `mariadb://app@${door.endpoint}/app` })
+    await servers.query('1', 'create table app.drawn (id int)')
+    await servers.query(
+      '1',
+      'create function app.draw() returns int deterministic begin insert into drawn values (1); return 1; end',
+    )
+    await rows(db.pool, 'select 1')
+    door.swallowAnswers()
+    const drawing = rows(db.pool, 'select draw()').catch((error: Error) => error)
+    const counting = rows(db.pool, 'select count(*) as n from drawn')
+    await expect.poll(() => servers.query('1', 'select id from app.drawn')).toHaveLength(1)
+    door.answerAgain()
+    expect(await drawing).toBeInstanceOf(Error)
+    expect(await counting).toHaveLength(1)
+    expect(await servers.query('1', 'select id from app.drawn')).toHaveLength(1)
+  })
+
   test('a write to another primary with the same database name does not hide a write to this one', async () => {
     await servers.query('1', 'truncate app.noted')
     await using apart = await tested.start()

@@ -1,12 +1,13 @@
 import type { PoolConnection } from 'mysql2'
 import { codeOf } from '../../../../foundation/error-details.ts'
+import type { Run } from '../../../replicas/pooled-server.ts'
 import type { Position } from '../../../replicas/position.ts'
 import { ReplicatedServers } from '../../../replicas/replicated-servers.ts'
 import { StatementCache } from '../../../replicas/statement-cache.ts'
 import { explainErrantTransactions } from './errant-transactions.ts'
 import type { MariadbServer } from './mariadb-server.ts'
 import { isReadOnlyStatement } from './read-only-statement.ts'
-import { rowsOf, type Statement, type StatementResult, sendWithCallback } from './statement.ts'
+import { rowsOf, type Statement, type StatementResult, send, sendWithCallback } from './statement.ts'
 
 /** Error codes for a query that was killed, or that hit the server's or the caller's timeout. */
 const CANCELLED = new Set([
@@ -56,9 +57,29 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
 
   /** Runs a read on a replica that has replayed the session's writes, or else on the primary. */
   query(statement: Statement): Promise<StatementResult> {
+    if (mayCall(statement)) return this.#queryWithCall(statement)
     return this.read<StatementResult>({
       run: (connection, done) => sendWithCallback(connection, statement, done),
-      mayWrite: () => mayCall(statement),
+      mayWrite: () => false,
+    })
+  }
+
+  /**
+   * A stored function may have committed a write before its connection broke. The retry is therefore read-only, and if
+   * it tries to write, the caller gets the error of the connection.
+   */
+  #queryWithCall(statement: Statement): Promise<StatementResult> {
+    let interruption: unknown
+    const run: Run<PoolConnection, StatementResult> = (connection, done) => {
+      if (interruption !== undefined)
+        return void sendReadOnly(connection, statement).then((result) => done(undefined, result), done)
+      sendWithCallback(connection, statement, (error, result) => {
+        if (result === undefined && isBroken(error)) interruption = error
+        done(error, result)
+      })
+    }
+    return this.read({ run, mayWrite: () => true }).catch((error: unknown) => {
+      throw isReadOnly(error) ? (interruption ?? error) : error
     })
   }
 
@@ -117,6 +138,17 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     }
     this.#hasCheckedGrants = true
   }
+}
+
+async function sendReadOnly(connection: PoolConnection, statement: Statement): Promise<StatementResult> {
+  await rowsOf(connection, 'start transaction read only')
+  const result = await send(connection, statement).catch(async (error: unknown) => {
+    // A broken connection is closed, and after a timeout a rollback would wait for the statement.
+    if (!isBroken(error)) await rowsOf(connection, 'rollback')
+    throw error
+  })
+  await rowsOf(connection, 'rollback')
+  return result
 }
 
 /**
