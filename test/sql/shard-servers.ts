@@ -21,6 +21,7 @@ export interface Database {
 
 export interface Shop extends AsyncDisposable {
   on(id: number | string, text: string): Promise<Rows>
+  each(text: string): Promise<void>
   search(text: string, options?: MergeOptions): Promise<Rows>
   rebalance(tables: ShardTables, options?: ShardRebalanceOptions): Promise<void>
 }
@@ -51,6 +52,7 @@ async function startPostgres(cleanup: AsyncDisposableStack): Promise<ShardServer
       const shop = dure.databases({ shards })
       return {
         on: async (id, text) => (await shop.on(id).pool.query(text)).rows,
+        each: (text) => shop.each(({ pool }) => pool.query(text)),
         search: (text, options) => shop.search((pool) => pool.query(text), options),
         rebalance: (tables, options) => shop.rebalance(tables, options),
         [Symbol.asyncDispose]: () => shop.close(),
@@ -80,6 +82,7 @@ export async function startMariadb(
       const shop = dure.databases({ kind, shards, pool: { dateStrings: true } })
       return {
         on: async (id, text) => (await shop.on(id).pool.promise().query(text))[0] as Rows,
+        each: (text) => shop.each(({ pool }) => pool.promise().query(text)),
         search: (text, options) => shop.search((pool) => pool.promise().query(text), options),
         rebalance: (tables, options) => shop.rebalance(tables, options),
         [Symbol.asyncDispose]: () => shop.close(),

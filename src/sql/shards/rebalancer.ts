@@ -20,6 +20,7 @@ import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
 import { refuseUnowned } from './verify-move.ts'
+import { installWriteChecks } from './write-checks.ts'
 
 export interface RebalancerDependencies {
   readonly dialect: ShardDialect
@@ -65,6 +66,7 @@ export class Rebalancer {
     }
     for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
     await this.#checkDeclared(stored.map, tables, moves, options)
+    await installWriteChecks(this.#dialect.shards, this.#dialect.writeChecks, tables)
     if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
       stored = await this.#replace(stored, {
         ...stored.map,

@@ -7,6 +7,7 @@ import type { KeyCount } from './misplaced-rows.ts'
 import type { RunningStatement } from './running-statements.ts'
 import type { ShardMap, SlotMove } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
+import type { WriteChecks } from './write-checks.ts'
 
 export type WarnOnce = (event: LogEventName, message: string) => void
 
@@ -25,6 +26,7 @@ export interface ShardDialect extends RowReader {
    * reach to see the tables.
    */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
+  readonly writeChecks: WriteChecks
   readonly requirePosition: (shard: string, position: Position) => void
   /** Reads which database a shard is, and which hash slots it owns. A shard that was never used has no state. */
   readonly inspect: (

@@ -131,6 +131,7 @@ export class TestMariadb implements AsyncDisposable {
         `--server-id=${index + 1}`,
         '--log-bin=bin',
         '--log-slave-updates',
+        '--log-bin-trust-function-creators=1',
         '--gtid-strict-mode=1',
         '--innodb-buffer-pool-size=16M',
         '--innodb-log-file-size=8M',

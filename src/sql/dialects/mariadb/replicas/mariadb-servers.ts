@@ -30,6 +30,11 @@ export const SESSION_SETTING = /(^|;|\*\/)\s*(use\s|set\s+(?!\s|transaction\b|st
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
   readonly dialect = this.all[0]!.dialect
+  /**
+   * The connections on which `on(id)` has set `@dure_id` for a shard's write checks. The variable outlasts its
+   * transaction. Other writers clear it, so that `on(id)` needs no round trip for that.
+   */
+  readonly marked = new WeakSet<PoolConnection>()
   readonly #readOnlyCache = new StatementCache(isReadOnlyStatement)
   #isConfigured = false
   #hasCheckedGrants = false
@@ -71,6 +76,10 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
   #queryWithCall(statement: Statement): Promise<StatementResult> {
     let interruption: unknown
     const run: Run<PoolConnection, StatementResult> = (connection, done) => {
+      if (this.marked.has(connection))
+        return void this.unmark(connection)
+          .then(() => run(connection, done))
+          .catch(done)
       if (interruption !== undefined)
         return void sendReadOnly(connection, statement).then((result) => done(undefined, result), done)
       sendWithCallback(connection, statement, (error, result) => {
@@ -81,6 +90,11 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     return this.read({ run, mayWrite: () => true }).catch((error: unknown) => {
       throw isReadOnly(error) ? (interruption ?? error) : error
     })
+  }
+
+  async unmark(connection: PoolConnection): Promise<void> {
+    await rowsOf(connection, 'set @dure_id = null')
+    this.marked.delete(connection)
   }
 
   protected isBroken(error: unknown): boolean {

@@ -28,8 +28,11 @@ const COMMITS_WITH_ROWS = /\b(analyze|check|optimize|repair)\s+(\w+\s+)?tables?\
 /** A statement whose response carries the status flags. */
 const NO_OPERATION: Statement = { method: 'query', text: 'do 0', options: 'do 0', values: undefined }
 
-/** Which server runs a connection's statements: chosen for each statement, always the primary, or always a replica. */
-export type Route = 'by-statement' | 'primary' | 'replica'
+/**
+ * Which server runs a connection's statements: chosen for each statement, always the primary, or always a replica. `slot`
+ * is the primary, for the transactions of `on(id)`.
+ */
+export type Route = 'by-statement' | 'primary' | 'replica' | 'slot'
 
 /**
  * The connection that the read/write splitting pool hands out. It acquires real connections lazily, because the right
@@ -229,7 +232,15 @@ export class RoutedConnection extends CheckedOutConnection {
     try {
       const isReplica = this.#route === 'replica'
       const connected = await (isReplica ? this.#servers.connectReplica() : this.#servers.connectPrimary())
-      this.#held = connected.client
+      const { client, server } = connected
+      if (this.#route === 'slot') this.#servers.marked.add(client)
+      else if (this.#servers.marked.has(client)) {
+        await this.#servers.unmark(client).catch((error: unknown) => {
+          server.release(client, true)
+          throw error
+        })
+      }
+      this.#held = client
       return connected
     } catch (error) {
       this.#holding = undefined

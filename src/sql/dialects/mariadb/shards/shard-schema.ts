@@ -96,9 +96,16 @@ const MISSES_OFFSET = `@@global.auto_increment_increment > 1 and (@@auto_increme
 /**
  * Builds a query that locks the hash slot, so that its rows cannot move to another shard until the transaction ends.
  * `is_owned` is the condition of `hasSlotSql`. While the slot is moving, the query returns no row, unless it `waits`.
+ * It passes `mark`, a result of `markOf`, to the write checks.
  */
-export const lockSlotSql = (slot: number, version: number, flavor: Flavor, waits: boolean): string =>
-  `select since <= ${version} as is_owned, ${MISSES_OFFSET} as misses_offset from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
+export const lockSlotSql = (
+  slot: number,
+  version: number,
+  flavor: Flavor,
+  waits: boolean,
+  mark: string,
+): string =>
+  `select since <= ${version} as is_owned, @dure_id := _binary '${mark}' as mark, ${MISSES_OFFSET} as misses_offset from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
 
 /** Builds a query that returns a row for each of these hash slots that is not moving. */
 export const slotStatesSql = (slots: readonly number[], flavor: Flavor): string =>

@@ -23,6 +23,7 @@ import {
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { SlotLocks } from '../../../shards/slot-locks.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
+import { markOf } from '../../../shards/write-checks.ts'
 import { FLAVORS, type Flavor } from '../flavor.ts'
 import type { Driver } from '../replicas/driver.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
@@ -40,6 +41,7 @@ import { runInSearch, type Search, SearchConnection } from './search-connection.
 import { createShard, readIdentity, readState } from './shard-schema.ts'
 import { checksumRows, countRows } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
+import { mariadbWriteChecks } from './write-checks.ts'
 
 export interface ShardedMariadbOptions<Kind extends 'mariadb' | 'mysql' = 'mariadb'>
   extends Omit<ReplicatedMariadbOptions, 'kind' | 'primary' | 'replicas'> {
@@ -72,6 +74,8 @@ export class ShardedMariadb implements AsyncDisposable {
   /** The prototype of the pools created for `on` and `search`. */
   readonly #pool: Pool
   readonly #pools = new Map<number, Pool>()
+  /** The latest id of each slot. The slot's lock covers all its ids, so any of them is a valid mark. */
+  readonly #ids = new Map<number, string>()
 
   constructor(options: ShardedMariadbOptions<'mariadb' | 'mysql'>, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
@@ -115,6 +119,9 @@ export class ShardedMariadb implements AsyncDisposable {
         this.#onPrimary(shard, async (connection) => countKeysIn(await sqlRunner(connection), ...asked)),
       countNullKeys: (shard, tables) =>
         this.#onPrimary(shard, async (connection) => countNullKeys(await sqlRunner(connection), tables)),
+      writeChecks: mariadbWriteChecks((shard, run) =>
+        this.#onPrimary(shard, async (connection) => run(await sqlRunner(connection))),
+      ),
       check: (moving) => this.#onBoth(moving, checkMove),
       useGenerated: (shard, tables, use) =>
         this.#onPrimary(shard, async (connection) => useGenerated(await sqlRunner(connection), tables, use)),
@@ -149,6 +156,7 @@ export class ShardedMariadb implements AsyncDisposable {
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
     const slot = checkedSlotOf(id)
+    this.#ids.set(slot, String(id))
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
       const follow = () => this.#locks.follow(slot)
@@ -156,6 +164,7 @@ export class ShardedMariadb implements AsyncDisposable {
         slot,
         flavor: this.#flavor,
         follow,
+        mark: () => markOf(this.#ids.get(slot)!),
         serversOf: this.#serversOf,
         onMissedOffset: this.#reportMissedOffset,
       }

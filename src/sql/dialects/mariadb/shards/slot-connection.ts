@@ -26,6 +26,8 @@ export interface Slot {
   readonly slot: number
   readonly flavor: Flavor
   readonly follow: () => Promise<LockingRoute>
+  /** The value that identifies a transaction to the write checks. */
+  readonly mark: () => string
   readonly serversOf: (shard: string) => MariadbServers
   /** Reports a connection whose `auto_increment` settings differ from those of the shard's server. */
   readonly onMissedOffset: (shard: string) => void
@@ -230,7 +232,13 @@ export class SlotConnection extends CheckedOutConnection {
   async #tryLock(): Promise<LockAttempt> {
     const { slot, flavor, onMissedOffset } = this.#slot
     // If an identified connection were released, `kill query` would hit its next user instead of this wait.
-    const lockSql = lockSlotSql(slot, this.#route!.version(), flavor, this.#identified === this.#held())
+    const lockSql = lockSlotSql(
+      slot,
+      this.#route!.version(),
+      flavor,
+      this.#identified === this.#held(),
+      this.#slot.mark(),
+    )
     const found = await tryLockSlot(
       (text) => this.#rowsOf(text),
       lockSql,
@@ -270,7 +278,7 @@ export class SlotConnection extends CheckedOutConnection {
 
   #held(): RoutedConnection {
     if (this.#isDestroyed) throw releasedError()
-    this.#primary ??= new RoutedConnection(this.#servers, 'primary', this.#driver, this.config)
+    this.#primary ??= new RoutedConnection(this.#servers, 'slot', this.#driver, this.config)
     return this.#primary
   }
 

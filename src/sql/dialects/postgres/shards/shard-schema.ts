@@ -90,10 +90,10 @@ export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
 /**
  * Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It also locks the slot, so that its rows
  * cannot move to another shard until the transaction ends. While the slot is moving, the query returns no row, unless it
- * `waits`.
+ * `waits`. It passes `mark`, a result of `markOf`, to the write checks.
  */
-export const lockSlotSql = (slot: number, version: number, waits: boolean): string =>
-  `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share${waits ? '' : ' skip locked'}`
+export const lockSlotSql = (slot: number, version: number, waits: boolean, mark: string): string =>
+  `select pg_catalog.set_config('dure.id', '${mark}', true) from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share${waits ? '' : ' skip locked'}`
 
 /** Like `hasSlotSql`, the query returns a row if the shard owns the hash slot. It has the transaction's timeouts. */
 export const lockTimeoutsSql = (slot: number, version: number): string =>

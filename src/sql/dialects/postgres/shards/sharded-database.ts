@@ -25,6 +25,7 @@ import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { type LockingRoute, SlotLocks } from '../../../shards/slot-locks.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
+import { markOf } from '../../../shards/write-checks.ts'
 import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { OwnershipCheck } from '../replicas/ownership-check.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
@@ -53,6 +54,7 @@ import {
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
 import { checksumRows, countRows } from './sharded-tables.ts'
+import { postgresWriteChecks } from './write-checks.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
   /** The shards by name, each a URL or a primary with replicas. Names must not change. */
@@ -77,6 +79,8 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #sources: SourceCheck
   readonly #driver: Driver
   readonly #pools = new Map<number, Pool>()
+  /** The latest id of each slot. The slot's lock covers all its ids, so any of them is a valid mark. */
+  readonly #ids = new Map<number, string>()
 
   constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
@@ -113,6 +117,9 @@ export class ShardedDatabase implements AsyncDisposable {
         this.#onPrimary(shard, (client) => countKeysIn(sqlRunner(client), ...asked)),
       countNullKeys: (shard, tables) =>
         this.#onPrimary(shard, (client) => countNullKeys(sqlRunner(client), tables)),
+      writeChecks: postgresWriteChecks((shard, run) =>
+        this.#onPrimary(shard, (client) => run(sqlRunner(client))),
+      ),
       check: (moving) => this.#onBoth(moving, checkMove),
       useGenerated: (shard, tables, use) =>
         this.#onPrimary(shard, (client) => useGenerated(sqlRunner(client), shard, tables, use)),
@@ -142,6 +149,7 @@ export class ShardedDatabase implements AsyncDisposable {
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
     const slot = checkedSlotOf(id)
+    this.#ids.set(slot, String(id))
     let pool = this.#pools.get(slot)
     if (pool === undefined) {
       pool = delegatingPool(this.#driver, this.#servers, async () => {
@@ -268,7 +276,7 @@ export class ShardedDatabase implements AsyncDisposable {
       beforeWrite: {
         acquire: route.lock,
         servers: () => this.#serversOf(route.shard()),
-        sql: (waits) => lockSlotSql(slot, route.version(), waits),
+        sql: (waits) => lockSlotSql(slot, route.version(), waits, markOf(this.#ids.get(slot)!)),
         explainMiss: (client) => explainMissedLock(this.#driver, client, slot, route.version()),
       },
       moved: async () => {

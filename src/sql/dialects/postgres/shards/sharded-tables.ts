@@ -30,7 +30,7 @@ export interface ForeignKey {
   readonly cascades: boolean
 }
 
-const TABLES = `
+export const TABLES = `
 select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, n.oid as schema, (
   select coalesce(json_agg(json_build_object(
     'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod), 'hasDefault', atthasdef or attidentity <> '',
@@ -81,7 +81,7 @@ interface Column {
 }
 
 /** Types that print with decimals. Queries would be routed by the hash of `1`, but rows placed by that of `1.00`. */
-const PRINTS_DECIMALS = /^(money|numeric\(\d+,[1-9]\d*\))$/
+export const PRINTS_DECIMALS = /^(money|numeric\(\d+,[1-9]\d*\))$/
 
 export type KeyedTable = Pick<ShardedTable, 'name' | 'relation' | 'key'>
 
