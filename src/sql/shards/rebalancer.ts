@@ -20,7 +20,7 @@ import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
 import { refuseUnowned } from './verify-move.ts'
-import { installWriteChecks } from './write-checks.ts'
+import { installWriteChecks, planWriteChecks, withoutUnchecked } from './write-checks.ts'
 
 export interface RebalancerDependencies {
   readonly dialect: ShardDialect
@@ -66,13 +66,7 @@ export class Rebalancer {
     }
     for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
     await this.#checkDeclared(stored.map, tables, moves, options)
-    await installWriteChecks(this.#dialect.shards, this.#dialect.writeChecks, tables)
-    if (JSON.stringify(stored.map.tables) !== JSON.stringify(tables))
-      stored = await this.#replace(stored, {
-        ...stored.map,
-        tables,
-        scanned: keptKeys(tables, stored.map.scanned),
-      })
+    stored = await this.#declare(stored, tables)
     stored = await this.#placeRows(stored, tables, drained, options)
     for (const move of moves) {
       const parts = partsOf(move, stored.map, tables, await countRows(move.from))
@@ -145,6 +139,18 @@ export class Rebalancer {
     })
     refuseCopies(found, map)
     if (misplaced !== 'move') refuseMisplaced(found)
+  }
+
+  /** Stores the shard keys, and gives every table its write check. */
+  async #declare(before: StoredMap, tables: ShardTables): Promise<StoredMap> {
+    const { shards, writeChecks } = this.#dialect
+    const { map } = before
+    const plans = await planWriteChecks(shards, writeChecks, tables)
+    const scanned = withoutUnchecked(keptKeys(tables, map.scanned), plans, map)
+    const isSame = JSON.stringify([map.tables, map.scanned]) === JSON.stringify([tables, scanned])
+    const stored = isSame ? before : await this.#replace(before, { ...map, tables, scanned })
+    await installWriteChecks(writeChecks, plans)
+    return stored
   }
 
   /**

@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { errorText } from '../../blocks/core/error-text.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { ShardMap } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 
 /** How long a change of a table waits for its lock. The application's statements queue behind it meanwhile. */
@@ -22,29 +23,49 @@ export interface WriteChecks {
   readonly isLockTimeout: (error: unknown) => boolean
 }
 
+/** The changes that each shard needs. */
+export type CheckPlans = ReadonlyMap<string, readonly CheckChange[]>
+
 /** Plans the changes of all shards first, so that none changes if one refuses. */
-export async function installWriteChecks(
+export async function planWriteChecks(
   shards: readonly string[],
   checks: WriteChecks,
   tables: ShardTables,
-): Promise<void> {
-  const retrying = async <Result>(what: string, run: () => Promise<Result>): Promise<Result> => {
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await run()
-      } catch (error) {
-        if (!checks.isLockTimeout(error)) throw error
-        if (attempt === LOCK_ATTEMPTS) refuseBusy(what, error)
-        await sleep(LOCK_PAUSE_MS)
-      }
-    }
-  }
+): Promise<CheckPlans> {
   const plans = new Map<string, readonly CheckChange[]>()
   for (const shard of shards)
-    plans.set(shard, await retrying(`a table on ${shard}`, () => checks.plan(shard, tables)))
+    plans.set(shard, await retryWhileLocked(checks, `a table on ${shard}`, () => checks.plan(shard, tables)))
+  return plans
+}
+
+export async function installWriteChecks(checks: WriteChecks, plans: CheckPlans): Promise<void> {
   for (const [shard, changes] of plans)
     for (const change of changes)
-      await retrying(`${change.table} on ${shard}`, () => checks.apply(shard, change))
+      await retryWhileLocked(checks, `${change.table} on ${shard}`, () => checks.apply(shard, change))
+}
+
+/** Omits the tables that lack their check on a shard in use, where they may have received misplaced rows. */
+export function withoutUnchecked(tables: ShardTables, plans: CheckPlans, map: ShardMap): ShardTables {
+  const unchecked = [...plans].flatMap(([shard, changes]) => (map.changedAt[shard] ? changes : []))
+  return Object.fromEntries(
+    Object.entries(tables).filter(([name]) => !unchecked.some(({ table }) => table === name)),
+  )
+}
+
+async function retryWhileLocked<Result>(
+  { isLockTimeout }: WriteChecks,
+  what: string,
+  run: () => Promise<Result>,
+): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await run()
+    } catch (error) {
+      if (!isLockTimeout(error)) throw error
+      if (attempt === LOCK_ATTEMPTS) refuseBusy(what, error)
+      await sleep(LOCK_PAUSE_MS)
+    }
+  }
 }
 
 function refuseBusy(what: string, cause: unknown): never {

@@ -199,6 +199,13 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await expect(a.query(insert(ON_B))).rejects.toThrow(NOT_OWNED)
     })
 
+    test('a table that has lost its check gets it back, and is scanned again', async () => {
+      await using shop = await setUp()
+      await a.query(`drop table orders; create table orders (customer int, note int); ${insert(ON_B)}`)
+      await expect(shop.rebalance(tables)).rejects.toThrow('belong to another shard')
+      await expect(a.query(insert(ON_B))).rejects.toThrow(NOT_OWNED)
+    })
+
     test('partitions and generated keys are checked', async () => {
       const columns = 'source int, customer int generated always as (source + 0) stored'
       await using _ = await setUp(
