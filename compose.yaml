@@ -128,7 +128,7 @@ services:
   mysql-primary:
     <<: *mysql
     hostname: mysql-primary
-    command: --server-id=1 --gtid-mode=ON --enforce-gtid-consistency=ON
+    command: --server-id=1 --gtid-mode=ON --enforce-gtid-consistency=ON --log-bin-trust-function-creators=ON
     ports: ["127.0.0.1:3306:3306"]
     volumes:
       - mysql-primary:/var/lib/mysql
@@ -137,7 +137,7 @@ services:
     <<: *mysql
     # MySQL names the relay log after the host, so the name must outlive the container.
     hostname: mysql-replica
-    command: --server-id=2 --gtid-mode=ON --enforce-gtid-consistency=ON --read-only=ON
+    command: --server-id=2 --gtid-mode=ON --enforce-gtid-consistency=ON --log-bin-trust-function-creators=ON --read-only=ON
     ports: ["127.0.0.1:3307:3306"]
     volumes:
       - mysql-replica:/var/lib/mysql

@@ -68,6 +68,7 @@ Benchmarks
   placement     consistent hashing: lookups, balance and moves, against two npm packages
   databases     pools of dure.databases against plain pg pools: reads, writes, searches over shards
   databases-mariadb  the same on MariaDB, against mysql2
+  shard-inserts what a shard's write check costs an insert
   rebalance     the longest pause of a write, and the total time, while a million rows get a second shard
   rebalance-mariadb  the same on MariaDB
   two-databases one transaction over PostgreSQL and MariaDB, against two separate commits

@@ -51,6 +51,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['placement', async () => (await import('./placement.ts')).placement],
   ['databases', async () => (await import('./databases.ts')).databases],
   ['databases-mariadb', async () => (await import('./databases.ts')).databasesOnMariadb],
+  ['shard-inserts', async () => (await import('./shard-inserts.ts')).shardInserts],
   ['rebalance', async () => (await import('./rebalance.ts')).rebalance],
   ['rebalance-mariadb', async () => (await import('./rebalance.ts')).rebalanceOnMariadb],
   ['two-databases', async () => (await import('./two-databases.ts')).twoDatabases],
