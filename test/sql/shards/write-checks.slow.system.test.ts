@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
@@ -242,8 +242,10 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         await b.query(`create role writer login password 'secret'; grant usage on schema dure_shards to writer;
           grant all on all tables in schema public, dure_shards to writer`)
       } else {
-        await server.administer(`create user writer@'127.0.0.1' identified by 'secret';
-          grant select, insert, update, delete on ${limited.pathname.slice(1)}.* to writer@'127.0.0.1'`)
+        await server.administer("create user writer@'127.0.0.1' identified by 'secret'")
+        await server.administer(
+          `grant select, insert, update, delete on ${limited.pathname.slice(1)}.* to writer@'127.0.0.1'`,
+        )
       }
       await using shop = server.open(dure, { a: a.url, b: limited.href })
       const advice = isPostgres
@@ -294,7 +296,13 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       }
     })
 
-    test.runIf(isPostgres)('a dump restores with its checks and its misplaced rows', async () => {
+    test.runIf(isPostgres)('a dump restores with its checks and its misplaced rows', async ({ skip }) => {
+      const [{ server_version } = {}] = await a.query('show server_version')
+      const dumpVersion = /\d+/.exec(String(spawnSync('pg_dump', ['--version']).stdout))?.[0]
+      skip(
+        !(Number(dumpVersion) >= Number.parseInt(String(server_version), 10)),
+        "needs the server's pg_dump",
+      )
       await using _ = await setUp()
       await a.query(`begin; set local dure.moving = 'on'; ${insert(ON_B)}; commit; ${insert(ON_A)}`)
       const restored = await server.create()
