@@ -17,11 +17,10 @@ x-build: &build
 x-node: &node
   build: *build
   entrypoint: >-
-    sh start-node.sh
+    node node_modules/dure/bin/dure.js node
     --cluster-id compose --directory /data --insecure
     --members 1=node1:7001,2=node2:7001,3=node3:7001,4=node4:7001,5=node5:7001
-    --log-level warn
-  volumes: ["founders:/founders"]
+    --initialize --log-level warn
 
 x-service: &service
   build: *build
@@ -150,7 +149,6 @@ volumes:
   node3:
   node4:
   node5:
-  founders:
   kafka:
   mysql-primary:
   mysql-replica:

@@ -3,8 +3,7 @@
 #
 #   rm -f deploy/dure-*.tgz && npm pack --pack-destination deploy
 #   cd deploy
-#   DURE_FIRST_START=1 docker compose up --build --wait
-#   docker compose up --wait     # every later start, so that a node that has lost its volume refuses to start
+#   docker compose up --build --wait
 name: dure
 
 x-node: &node
@@ -16,7 +15,7 @@ x-node: &node
     node node_modules/dure/bin/dure.js node
     --cluster-id compose --directory /data --insecure
     --members 1=node1:7001,2=node2:7001,3=node3:7001,4=node4:7001,5=node5:7001
-    ${DURE_FIRST_START:+--initialize}
+    --initialize
   # A leader transfers leadership before it exits.
   stop_grace_period: 15s
   healthcheck:

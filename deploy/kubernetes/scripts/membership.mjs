@@ -55,8 +55,9 @@ async function join(volume) {
     ({ node_id, peer_address }) => peer_address === ownAddress && node_id !== nodeId,
   )
   if (former !== undefined) {
-    const { lost } = await member('remove', former.node_id)
-    log(`removed this pod's former node ${former.node_id}; data that only it held: ${JSON.stringify(lost)}`)
+    // Without --force, so that only an operator gives up data that the former volume alone held.
+    await member('remove', former.node_id)
+    log(`removed this pod's former node ${former.node_id}`)
   }
   const added = await member('add', nodeId, '--peer-address', ownAddress)
   const option = (name) => added.arguments[added.arguments.indexOf(name) + 1]

@@ -31,9 +31,7 @@ const options = [
   ...['--listen', `0.0.0.0:${PEER_PORT}`, '--http', `0.0.0.0:${HTTP_PORT}`],
 ]
 if (process.env.POD_ZONE) options.push('--zone', process.env.POD_ZONE)
-// `--join` is repeated at each start, because the node may have stopped before it received the membership.
-if (!isFounder) options.push('--join')
-else if (identity === undefined) options.push('--initialize')
+options.push(isFounder ? '--initialize' : '--join')
 
 node = spawn(process.execPath, [DURE, 'node', ...options, ...process.argv.slice(2)], { stdio: 'inherit' })
 node.on('exit', (code, signal) => process.exit(code ?? 128 + constants.signals[signal]))

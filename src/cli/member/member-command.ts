@@ -84,8 +84,12 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
     .argument('<dead>', '', memberNumber)
     .argument('<new>', '', memberNumber)
     .description('replace a permanently lost node: add, promote, remove')
-    .action((dead, node, _own, command) =>
-      replace(context, dead, node, isPatient(command), command.optsWithGlobals()),
+    .option(
+      '--force',
+      'remove the node even if too few of the remaining nodes respond, or data could be lost',
+    )
+    .action((dead, node, { force }, command) =>
+      replace(context, dead, node, { force, isPatient: isPatient(command) }, command.optsWithGlobals()),
     )
   member
     .command('maintenance')
@@ -219,10 +223,7 @@ async function addElsewhere(
   if (options.json)
     return writeJson(context, { node, role: 'learner', peer_address: peerAddress, arguments: args })
   const { stderr } = context.styles
-  say(
-    context,
-    `node ${node} ${stderr('good', 'is a learner')}. Start it on its machine; --join is needed only the first time:\n`,
-  )
+  say(context, `node ${node} ${stderr('good', 'is a learner')}. Start it on its machine:\n`)
   await writeData(context, `npx dure node ${args.join(' ')}\n`)
   say(context, `\n${stderr('quiet', `to make it a voter: dure member promote ${node} --connect …`)}`)
 }
@@ -274,7 +275,7 @@ async function replace(
   context: CommandContext,
   dead: number,
   node: number,
-  isPatient: boolean,
+  { force = false, isPatient }: ChangeOptions,
   options: GlobalOptions,
 ): Promise<void> {
   if (dead === node) {
@@ -300,7 +301,7 @@ async function replace(
       add: () => add(context, node, {}, quiet),
       promote: () => promote(context, node, { isPatient }, quiet),
       remove: async () => {
-        removal = await remove(context, dead, { isPatient }, quiet)
+        removal = await remove(context, dead, { force, isPatient }, quiet)
       },
     },
   )

@@ -17,7 +17,7 @@
  * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
  * | 12 | self-healing: the record of dead members and zones; routing tables, probes and `get-each` requests; TTLs in leaderless keyspaces and in range responses |
  * | 13 | range requests that count or search rows; writes to linked keyspaces are stamped in their commit |
- * | 14 | the format of the store: the commands that found a cluster and set its format; a client's greeting names its format |
+ * | 14 | the format of the store: the commands that found a cluster and set its format; a client's greeting names its format; the directory ids of joining members |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -49,3 +49,5 @@ export const EXPIRY_VERSION = 12
 export const LINK_STAMPS_VERSION = 13
 /** The first protocol version in which a cluster stores and enforces the format of its rows. */
 export const STORE_FORMAT_VERSION = 14
+/** The first protocol version in which the member records hold the directory ids of nodes that have joined. */
+export const DIRECTORY_IDS_VERSION = 14

@@ -50,6 +50,7 @@ export class SimulatedNodes {
   readonly #optionsOf: OptionsOfNode
   readonly #observer: NodeObserver
   readonly #machines = new Map<number, Machine>()
+  #starts = 0
 
   constructor(world: Simulation, time: BlockRuntime, optionsOf: OptionsOfNode, observer: NodeObserver = {}) {
     this.#world = world
@@ -70,16 +71,22 @@ export class SimulatedNodes {
    * joins the existing one.
    */
   start(id: NodeId, first?: 'initialize' | 'join'): Promise<void> {
-    const machine = this.#machine(id)
     if (first !== undefined) this.wipe(id)
+    return this.startWith(id, first)
+  }
+
+  /** Starts a node on its disk as it is, with `--initialize`, `--join` or neither. */
+  startWith(id: NodeId, flag: 'initialize' | 'join' | undefined): Promise<void> {
+    const machine = this.#machine(id)
     const own = this.#optionsOf(id)
     const options = {
       ...own,
       clusterId: this.clusterId,
       nodeId: id,
       members: this.members.map((node) => ({ node, address: addressOf(node) })),
-      initialize: first !== undefined,
-      join: first === 'join',
+      initialize: flag !== undefined,
+      newDirectoryId: `directory-${++this.#starts}`,
+      join: flag === 'join',
       storage: { segmentBytes: SEGMENT_BYTES, ...own.storage },
     }
     return new Promise((resolve, reject) => {

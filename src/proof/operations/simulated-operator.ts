@@ -103,8 +103,8 @@ export class SimulatedOperator implements OperatedCluster {
     })
   }
 
-  async remove(node: number): Promise<Named> {
-    const { lost } = await this.#withMembers((members) => members.remove(node, call))
+  async remove(node: number, force = false): Promise<Named> {
+    const { lost } = await this.#withMembers((members) => members.remove(node, { ...call, force }))
     this.#nodes.members = this.#nodes.members.filter((member) => member !== node)
     await this.#nodes.stop(node, 'close')
     return (lost ?? []).map(({ keyspace }) => keyspace)
@@ -126,7 +126,10 @@ export class SimulatedOperator implements OperatedCluster {
 
   async replace(dead: number, node: number): Promise<Named> {
     await this.add(node)
-    return this.remove(dead)
+    return this.remove(dead).catch((error: Error) => {
+      if (!error.message.includes('accept the loss with --force')) throw error
+      return this.remove(dead, true)
+    })
   }
 
   async restartRolling(): Promise<void> {

@@ -52,7 +52,7 @@ export interface NodeArguments {
   readonly allowFaults: boolean
   /** A simulated disk fault. `unsynced` loses unsynced writes when the process exits. */
   readonly faultDisk: FaultDisk | undefined
-  /** Allows the node to initialize an empty directory. Only for its first start. */
+  /** Allows the node to initialize an empty directory, as one of the cluster's founders. */
   readonly initialize: boolean
   /**
    * The node joins a running cluster: it may initialize an empty directory, and learns the members from the cluster.

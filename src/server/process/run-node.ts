@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import { errorOf } from '../../cluster/client/error-response.ts'
@@ -107,7 +108,11 @@ export async function runNode(
     const observer = { ...timeline.observer, ...elections.observer }
     let monitor: WarningMonitor | undefined
     const warnings = () => monitor?.warnings ?? []
-    const opened = await open(disturbable, given, observer, { callers: runtime.network, warnings })
+    const opened = await open(disturbable, given, observer, {
+      callers: runtime.network,
+      warnings,
+      awaitsAdmission: (message) => log.warn('not-admitted', { message }),
+    })
     node = opened
     closeToOthers(directory, NODE_ENTRIES)
     if (opened.removal !== undefined) throw new DureError('removed', opened.removal)
@@ -274,7 +279,7 @@ function open(
     http,
   }: NodeArguments,
   observer: NodeObserver,
-  hooks: Pick<NodeOptions, 'callers' | 'warnings'>,
+  hooks: Pick<NodeOptions, 'callers' | 'warnings' | 'awaitsAdmission'>,
 ): Promise<EmbeddedNode> {
   return new Promise((resolve, reject) => {
     openNode(
@@ -288,6 +293,7 @@ function open(
           ...(node === id && { httpAddress: advertisedAddress(http) }),
         })),
         initialize: initialize || joins,
+        newDirectoryId: randomBytes(8).toString('hex'),
         join: joins,
         foundsCluster,
         zone,

@@ -38,7 +38,7 @@ const filesBelow = (path: string): string[] => files.filter((file) => `${file}/`
 
 test('the five nodes have the options of deploy/compose.yaml, in a project with its own volumes', () => {
   const optionsOf = (service: Service) => {
-    const words = wordsOf(service).filter((word) => !word.includes('DURE_FIRST_START'))
+    const words = wordsOf(service)
     return parseNodeArguments(words.slice(words.indexOf('--cluster-id')))
   }
   for (const nodeId of [1, 2, 3, 4, 5]) {

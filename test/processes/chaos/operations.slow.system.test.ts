@@ -66,7 +66,9 @@ class CommandLineOperator implements OperatedCluster {
   }
 
   async replace(dead: number, node: number): Promise<Named> {
-    return keyspacesIn((await this.#run('member', 'replace', `${dead}`, `${node}`, ...PATIENT)).lost)
+    return keyspacesIn(
+      (await this.#run('member', 'replace', `${dead}`, `${node}`, '--force', ...PATIENT)).lost,
+    )
   }
 
   async restartRolling(): Promise<void> {

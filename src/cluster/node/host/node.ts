@@ -32,6 +32,7 @@ import { HostedGroups } from '../group/hosting/hosted-groups.ts'
 import { IterationScheduler } from '../group/hosting/iteration-scheduler.ts'
 import { type Recovered, type RecoveredState, recover } from '../group/startup/recover.ts'
 import { AddressBook } from '../membership/address-book.ts'
+import { AdmissionGate } from '../membership/admission/admission-gate.ts'
 import { CatchUp } from '../membership/catch-up/catch-up.ts'
 import { DataHandover } from '../membership/data-handover.ts'
 import { HealthMonitor } from '../membership/health-monitor.ts'
@@ -114,6 +115,7 @@ export class EmbeddedNode {
   readonly #leaderless: Leaderless
   readonly #removals: KeyspaceRemovals
   readonly #addresses: AddressBook
+  readonly #admissionGate: AdmissionGate
   readonly #backlogs: LeaderlessBacklogs
   readonly #health: HealthMonitor
   readonly #catchUp: CatchUp
@@ -183,6 +185,10 @@ export class EmbeddedNode {
       raft: system.raft,
       request: (request, reply) => this.request(request, ANNOUNCE_TIMEOUT_MS, reply),
     })
+    this.#admissionGate = new AdmissionGate(
+      { ...this.#groupDependencies(groupId(0)), options, members: system.stateMachine.members },
+      recovered.admission,
+    )
     this.backups = new ClusterBackups({
       runtime,
       clusterId: options.clusterId,
@@ -297,6 +303,7 @@ export class EmbeddedNode {
       primaries: this.primaries,
       leaderless: this.#leaderless,
       removals: this.#removals,
+      admissionGate: this.#admissionGate,
       handover: this.handover,
       health: this.#health,
       backups: this.backups,
@@ -316,7 +323,9 @@ export class EmbeddedNode {
     this.#markDirectoryFormat()
     for (const group of this.#groups.all) {
       group.start()
-      if (options.foundsCluster) hastenFirstElection(runtime, group)
+      // The vote request is repeated, because a founder ignores it until its directory is admitted.
+      if (options.foundsCluster)
+        hastenFirstElection(runtime, { raft: group.raft, campaign: () => group.campaign(true) })
     }
     this.#partitions.start()
     this.#catchUp.start()
@@ -414,6 +423,7 @@ export class EmbeddedNode {
     whenHandedOver(this.#runtime, [...this.#groups.all, ...this.primaries.groups.all], drain, () => {
       this.#dispatcher.close()
       this.#addresses.close()
+      this.#admissionGate.close()
       this.#health.close()
       this.#catchUp.close()
       this.#partitions.close()

@@ -66,11 +66,12 @@ type Progress =
   /** No handover is possible now. `atRisk` is the data that could be lost if the node were removed anyway. */
   | {
       readonly state: 'blocked'
-      readonly isDead: boolean
       readonly reason: string
       readonly advice: string
       readonly atRisk: readonly KeyspaceLoss[]
     }
+
+type Blocked = Extract<Progress, { state: 'blocked' }>
 
 /**
  * Moves every kind of data away from a node before it is drained or removed. Runs on the leader of the cluster, one step per request:
@@ -115,17 +116,18 @@ export class DataHandover {
     if (this.replicas.settings.length === 0)
       return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
-      if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
-        // Without --force, accept data loss only if the node was already dead when its handover was requested. If it
-        // died later, refuse: the operator asked for the removal expecting that nothing would be lost.
-        const { leaving, waiting } = this.#leavingMembers
-        const isExpected = progress.isDead && !leaving.includes(node) && !waiting.includes(node)
-        const advice = `${progress.advice}, or accept the loss with --force`
-        if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
+      const refuse = (blocked: Blocked): void => {
+        const advice = `${blocked.advice}, or accept the loss with --force`
+        reply(wouldLose(`remove node ${node}`, { ...blocked, advice }))
       }
+      if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) return refuse(progress)
       afterPartitions((stranded) => {
         if (progress.state === 'moving') return reply(stillMoving(node, progress.keyspaces))
-        record([...(progress.state === 'done' ? [] : this.replicas.lostWith(node)), ...stranded])
+        if (progress.state === 'done') return record(stranded)
+        // The in-sync sets may have changed while the partitions were checked.
+        const lost = this.replicas.lostWith(node)
+        if (lost.length > 0 && !force) return refuse({ ...progress, atRisk: lost })
+        record([...lost, ...stranded])
       })
     })
   }
@@ -190,14 +192,10 @@ export class DataHandover {
           later(`a removal of node ${node} is running: stop that command first. Nothing was changed`),
         )
       keepPartitions(node)
-      const { leaving, waiting, handedOver } = this.#leavingMembers
-      if (!leaving.includes(node) && !waiting.includes(node)) return done()
+      const { leaving, handedOver } = this.#leavingMembers
+      if (!leaving.includes(node)) return done()
       const others = (nodes: readonly NodeId[]) => nodes.filter((other) => other !== node)
-      this.#write(
-        { leaving: others(leaving), waiting: others(waiting), handedOver: others(handedOver) },
-        reply,
-        done,
-      )
+      this.#write({ leaving: others(leaving), handedOver: others(handedOver) }, reply, done)
     })
   }
 
@@ -206,11 +204,7 @@ export class DataHandover {
     this.#survey((survey) =>
       this.#whenCurrent(fail, () => {
         const { runtime, system, areReplicasMoving } = this.#dependencies
-        const { leaving, waiting, handedOver } = this.#leavingMembers
-        const recordWait = (then: () => void): void => {
-          if (survey.get(node) === undefined || waiting.includes(node)) return then()
-          this.#write({ waiting: [...waiting, node] }, fail, then)
-        }
+        const { leaving, handedOver } = this.#leavingMembers
         const others = system.raft.membership.voters.filter((other) => other !== node)
         const leaderless = this.replicas.leaderlessOn(node)
         const primaries = this.replicas.primariesOn(node)
@@ -226,15 +220,14 @@ export class DataHandover {
           (member) => !survey.get(member) && !isDown(runtime, system.raft, member),
         )
         if (slow !== undefined)
-          return recordWait(() => fail(later(`node ${slow} did not respond in time: ask again in a moment`)))
+          return fail(later(`node ${slow} did not respond in time: ask again in a moment`))
         const blocked = this.#obstacle(node, survey)
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
           // Wait until replicas have finished moving before changing the consistent hashing ring again. A restarted
           // node knows only the last stable ring and the current one, so it could not find data placed by a ring in
           // between.
-          if (leaderless.length > 0 && areReplicasMoving())
-            return recordWait(() => done({ state: 'moving', keyspaces }))
+          if (leaderless.length > 0 && areReplicasMoving()) return done({ state: 'moving', keyspaces })
           return this.#write({ leaving: [...leaving, node] }, fail, () =>
             keyspaces.length > 0 ? done({ state: 'moving', keyspaces }) : this.#step(node, fail, done),
           )
@@ -250,10 +243,10 @@ export class DataHandover {
     const silent = [...survey.keys()].filter((member) => survey.get(member) === undefined)
     if (silent.includes(node)) {
       const atRisk = this.replicas.lostWith(node)
-      return { state: 'blocked', isDead: true, reason: 'it does not respond', advice: 'start it', atRisk }
+      return { state: 'blocked', reason: 'it does not respond', advice: 'start it', atRisk }
     }
     const blocked = (reason: string, advice: string): Progress => {
-      return { state: 'blocked', isDead: false, reason, advice, atRisk: this.replicas.lostWith(node, silent) }
+      return { state: 'blocked', reason, advice, atRisk: this.replicas.lostWith(node, silent) }
     }
     const awaited = silent.find((member) => this.#isNeeded(member, node))
     if (awaited === undefined) return undefined
@@ -310,7 +303,6 @@ export class DataHandover {
     const value = encodeLeavingMembers({
       ...next,
       leaving: members(next.leaving),
-      waiting: members(next.waiting),
       handedOver: members(next.handedOver),
     })
     const command = encodeInternalCommit({
@@ -335,7 +327,7 @@ const stillMoving = (node: NodeId, keyspaces: readonly string[]): ErrorResponse 
     `node ${node} ${STILL_HANDING_OVER} ${keyspaces.join(', ')} and is not removed yet: ask again, or cancel with dure member drain ${node} --undo`,
   )
 
-const wouldLose = (asked: string, { reason, advice, atRisk }: Extract<Progress, { state: 'blocked' }>) =>
+const wouldLose = (asked: string, { reason, advice, atRisk }: Blocked) =>
   later(
     `asked to ${asked}, which cannot hand over its data because ${reason}. Without it the cluster could lose: ${atRisk.map(describeLoss).join('; ')}. To proceed, ${advice}. Nothing was changed`,
     OPERATOR_NEEDED_MS,

@@ -13,11 +13,15 @@ export interface NodeOptions {
   readonly nodeId: NodeId
   /** The members a new cluster starts with, and where each of them listens. */
   readonly members: readonly Member[]
-  /**
-   * Whether an empty data directory may be initialized for this node. True only on its first start: a node that returns
-   * with an empty directory has forgotten its vote, and must not start.
-   */
+  /** Whether an empty data directory may be initialized for this node. */
   readonly initialize: boolean
+  /**
+   * A random id for the directory, in case it is empty. The node then takes no part until the cluster has admitted that
+   * id. Omit it only if the host itself knows that the node has never run, as a simulator does.
+   */
+  readonly newDirectoryId?: string
+  /** Called at intervals while a new directory waits to be admitted, with the reason and what to do. */
+  readonly awaitsAdmission?: (reason: string) => void
   /**
    * Whether this is a new cluster whose nodes all start now, so that its first election need not wait for a timeout.
    */
@@ -48,6 +52,10 @@ export interface NodeOptions {
   /** Lets log time pass while the node is stopped. Only for a directory, which has a single wall clock. */
   readonly storedClocks?: StoredClocks
 }
+
+/** The voters of a new cluster. A node that joins does not know them. */
+export const foundersOf = ({ join, members }: NodeOptions): NodeId[] =>
+  join === true ? [] : members.map(({ node }) => node)
 
 /** The log time of each group, kept across restarts. */
 export interface StoredClocks {

@@ -260,7 +260,7 @@ export class StateMachine {
   /** Applies a membership change: records the addresses of added members, and bars removed members permanently. */
   changeMembership(change: MembershipChange, position: TablePosition): void {
     this.feed.passed(0)
-    this.#table.commit(this.members.apply(change, position.index), position)
+    this.#table.commit(this.members.apply(change, position.index, this.protocolVersion), position)
     this.keyspaces.onChange()
   }
 

@@ -9,7 +9,7 @@ export interface DirectoryClaim {
   readonly found: FoundIdentity
   readonly hasLog: boolean
   readonly hasTables: boolean
-  /** Whether an empty directory may be initialized for this node. True only on a node's first start. */
+  /** Whether an empty directory may be initialized for this node. */
   readonly initialize: boolean
 }
 
@@ -91,7 +91,7 @@ export function checkDirectory(claim: DirectoryClaim): DirectoryVerdict {
       if (initialize) return { verdict: 'create' }
       return refuse(
         'forgotten',
-        `${asked}, which is empty. If this is the node's first start, add --initialize for this start only. If it ran before, its log and its vote are lost: restore the directory, or ${REPLACE_NODE}`,
+        `${asked}, which is empty. If this is the node's first start, add --initialize or --join. If it ran before, its log and its vote are lost: restore the directory, or ${REPLACE_NODE}`,
       )
     default:
       return unreachable(found)

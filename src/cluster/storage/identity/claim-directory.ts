@@ -6,7 +6,7 @@ import { DiskError } from '../../../runtime/disk.ts'
 import { checkDirectory } from './check-directory.ts'
 import { CLUSTER_DIRECTORY, holdsLocalCluster } from './directory-kinds.ts'
 import { DIVERGED_REPLICA_FILE, divergedReplicaMessage } from './diverged-replica.ts'
-import { decodeIdentity, encodeIdentity, type Identity } from './identity.ts'
+import { type Admission, decodeIdentity, encodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
 import { UNFINISHED_RESTORE, unfinishedRestore } from './unfinished-restore.ts'
 
@@ -14,8 +14,10 @@ export interface ClaimOptions {
   readonly disk: Disk
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Whether an empty directory may be initialized for this node. True only on a node's first start. */
+  /** Whether an empty directory may be initialized for this node. */
   readonly initialize: boolean
+  /** The admission with which a new directory starts. */
+  readonly admission?: Admission | undefined
 }
 
 const LOG = 'log'
@@ -31,7 +33,7 @@ export function claimDirectory(
   options: ClaimOptions,
   done: (error: DureError | undefined, identity?: Identity) => void,
 ): void {
-  const { disk, clusterId, nodeId, initialize } = options
+  const { disk, clusterId, nodeId, initialize, admission } = options
   const failed = (error: Error): void => done(asDureError(error))
   disk.lock((lockError) => {
     if (lockError !== undefined) return failed(lockError)
@@ -66,6 +68,13 @@ export function claimDirectory(
         case 'refuse':
           return done(judged.error)
         case 'use':
+          // A directory that waited for other founders is now started as the only one.
+          if (
+            found.kind === 'valid' &&
+            found.identity.admission?.isAdmitted === false &&
+            admission?.isAdmitted
+          )
+            return write({ ...found.identity, admission })
           // Sync the directory, because the identity file's name may exist only in the page cache if a process was
           // killed between the rename and the directory sync.
           return disk.syncDirectory('.', (error) => {
@@ -75,7 +84,7 @@ export function claimDirectory(
         case 'upgrade':
           return write(judged.identity)
         case 'create':
-          return write({ clusterId, nodeId })
+          return write({ clusterId, nodeId, admission })
         default:
           return unreachable(judged)
       }

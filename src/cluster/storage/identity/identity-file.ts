@@ -3,7 +3,7 @@ import type { Disk } from '../../../runtime/disk.ts'
 export const IDENTITY_NAME = 'identity'
 const TEMPORARY = 'identity.new'
 /** Maximum size of the identity file. A longer file is not a valid one. */
-const IDENTITY_BYTES_MAX = 4096
+const IDENTITY_BYTES_MAX = 16_384
 
 /** Reads the data directory's identity file. The result is undefined if the file does not exist. */
 export function readIdentity(

@@ -11,6 +11,17 @@ export interface Identity {
    * its majority.
    */
   readonly formerClusterIds?: readonly string[] | undefined
+  /** Absent if the directory needs none: it was restored, recovered, or created by an older release. */
+  readonly admission?: Admission | undefined
+}
+
+/** Whether the cluster has recorded this directory as that of its node; see `node/membership/admission/DESIGN.md`. */
+export interface Admission {
+  /** Random, and chosen when the directory is created. */
+  readonly directoryId: string
+  /** The directory id of each founder, by node id. */
+  readonly founders?: Readonly<Record<number, string>> | undefined
+  readonly isAdmitted: boolean
 }
 
 /**
@@ -61,10 +72,10 @@ export type FoundIdentity =
  * ```
  */
 export function encodeIdentity(
-  { clusterId, nodeId, formerClusterIds }: Identity,
+  { clusterId, nodeId, formerClusterIds, admission }: Identity,
   format = IDENTITY_FORMAT,
 ): Uint8Array {
-  const identity = { clusterId, nodeId, formerClusterIds }
+  const identity = { clusterId, nodeId, formerClusterIds, admission }
   const covered = `dure data directory, format ${format}\n${JSON.stringify(identity)}\n`
   return utf8(`${covered}${hex(checksum(utf8(covered)))}\n`)
 }
@@ -76,11 +87,7 @@ export function decodeIdentity(bytes: Uint8Array | undefined): FoundIdentity {
   if (Number.isNaN(format)) return { kind: 'damaged' }
   if (format > IDENTITY_FORMAT_MAX) return { kind: 'newer', format }
   if (hex(checksum(utf8(`${first}\n${second}\n`))) !== third) return { kind: 'damaged' }
-  const { nodeId: id, ...names } = JSON.parse(second) as {
-    clusterId: string
-    nodeId: number
-    formerClusterIds?: readonly string[]
-  }
+  const { nodeId: id, ...names } = JSON.parse(second) as Identity
   return { kind: 'valid', identity: { ...names, nodeId: nodeId(id) }, format }
 }
 

@@ -275,18 +275,21 @@ export type ReplicaAction =
  *
  * - `add`: adds a learner, which replicates all data but does not vote.
  * - `announce`: a member reports its own current addresses.
+ * - `admit`: a new learner names its data directory, which is accepted once.
  * - `promote`: a learner that has caught up becomes a voter.
  * - `remove`: removes a member permanently; its id is never reused.
  */
 export interface MemberRequest {
   readonly kind: 'member'
-  readonly change: 'add' | 'announce' | 'promote' | 'remove'
+  readonly change: 'add' | 'admit' | 'announce' | 'promote' | 'remove'
   readonly node: NodeId
   /** The node's listening address; '' if the change does not need it. */
   readonly peerAddress: string
   readonly httpAddress: string
-  /** Makes the change even if the remaining voters cannot form a quorum. */
+  /** Makes the change even if the remaining voters cannot form a quorum, or data could be lost. */
   readonly force: boolean
+  /** Only with `admit`. */
+  readonly directoryId?: string
 }
 
 export type Response =

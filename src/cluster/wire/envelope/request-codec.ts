@@ -44,7 +44,7 @@ const LAST_PAGE = 32
 const WITH_EXPIRY = 64
 const COUNTS = 128
 /** Each item's array index is its code on the wire, so the order must never change. */
-const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
+const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove', 'admit'] as const
 const REPLICA_ACTIONS = [
   'write',
   'read',
@@ -152,6 +152,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       writer.text(request.peerAddress)
       writer.text(request.httpAddress)
       writer.flag(request.force)
+      if (request.change === 'admit') writer.text(request.directoryId ?? '')
       return
     case 'checksum-report':
       writeHead(writer, REQUEST_CHECKSUM_REPORT, envelope)
@@ -360,6 +361,7 @@ function readMember(reader: ByteReader): MemberRequest {
     peerAddress: reader.text(),
     httpAddress: reader.text(),
     force: reader.flag(),
+    ...(change === 'admit' && { directoryId: reader.text() }),
   }
 }
 

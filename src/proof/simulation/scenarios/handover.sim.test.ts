@@ -178,12 +178,16 @@ test('undoing a drain gives the keyspaces their replicas back', () => {
 })
 
 test.each(['alone', 'lossy'])(
-  'removing the dead primary of %s names what only it had, and every keyspace serves again',
+  'removing the dead primary of %s needs force, names what only it had, and every keyspace serves again',
   (name) => {
     overKeyspaces(3, everyKind, (cluster, writes) => {
       const node = primaryOf(cluster, name)
       cluster.retire(node)
-      cluster.changeMember('remove', node)
+      cluster.run(4_000)
+      expect(ask(cluster, cluster.leader(), removal(node))).toMatchObject({
+        message: expect.stringMatching(`could lose: .*keyspace ${name}.*--force. Nothing was changed`),
+      })
+      cluster.changeMember('remove', node, { force: true })
       const lost = removalOf(cluster, node).lost!
       expect(lost).toContainEqual({ keyspace: 'counter', kind: 'counter', extent: 'some-keys' })
       expect(lost).toContainEqual({ keyspace: 'fast', kind: 'quorum', extent: 'recent-writes' })
@@ -208,7 +212,7 @@ test('a primary keyspace serves again after two of its three replicas died and w
     const { copies } = cluster.group(first).stateMachine.keyspaces.primaries.placementOf('logs')!
     const second = copies.find((node) => node !== first) as NodeId
     for (const node of [first, second]) cluster.retire(node)
-    for (const node of [first, second]) cluster.changeMember('remove', node)
+    for (const node of [first, second]) cluster.changeMember('remove', node, { force: true })
     expect(removalOf(cluster, second).lost).toEqual([
       { keyspace: 'logs', kind: 'primary', extent: 'recent-writes' },
     ])
@@ -278,7 +282,6 @@ test('a removal is cancelled only once its caller has stopped repeating it', () 
     retry(cluster, via, undo)
     expect(cluster.group(via).stateMachine.keyspaces.leavingMembers).toMatchObject({
       leaving: [],
-      waiting: [],
     })
   })
 })

@@ -184,6 +184,18 @@ test('a member can announce a new address, and a removed node that tries gets th
   })
 })
 
+test('an added node is admitted with one directory only', () => {
+  const admit = (node: number, directoryId?: string): Decision =>
+    decideMembership(ask('admit', node, { directoryId: 'new' }), {
+      ...view(),
+      records: [{ ...at(node), ...(directoryId !== undefined && { directoryId }) }],
+    })
+  expect(steps(admit(4, ''))).toEqual([{ kind: 'add-learner', node: 4 }])
+  expect(isDone(admit(4, 'new'))).toBe(true)
+  for (const refused of [admit(4, 'first'), admit(4), admit(3, '')])
+    expect(refused).toMatchObject({ response: { code: 'forgotten' } })
+})
+
 test('a removal waits for a voter that is slow, but not down', () => {
   expect(decideMembership(ask('remove', 3), { ...view([2]), isDown: () => false })).toMatchObject({
     response: { code: 'unavailable', retryable: true },

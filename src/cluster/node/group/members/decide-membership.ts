@@ -45,6 +45,7 @@ export type Decision =
  * | request | refused when |
  * | --- | --- |
  * | add | the ID was ever removed; it is a member at another address; the address is another member's, or 0.0.0.0 |
+ * | admit | it is not a member; it has had another directory |
  * | promote | it is not a learner; it does not support the protocol version in use; it has not caught up; too few voters would be reachable |
  * | remove | no member has that ID; it is the last voter; too few of the remaining voters are reachable; replicas are still moving, and it may hold the only ones |
  */
@@ -55,6 +56,8 @@ export function decideMembership(request: MemberRequest, view: LeaderView): Deci
   switch (change) {
     case 'add':
       return add(request, view)
+    case 'admit':
+      return admit(request, view)
     case 'announce':
       return announce(request, view)
     case 'promote':
@@ -92,7 +95,24 @@ function add(request: MemberRequest, view: LeaderView): Decision {
       `asked to add node ${node} at ${peerAddress}, which is the address of node ${holder.node}: give each node its own`,
     )
   }
-  return propose(request, { kind: 'add-learner', node })
+  return propose({ ...request, directoryId: '' }, { kind: 'add-learner', node })
+}
+
+/** Records the data directory with which an added node first starts. */
+function admit(request: MemberRequest, view: LeaderView): Decision {
+  const { node, directoryId } = request
+  const record = recordOf(view, node)
+  const role = roleOf(view, node)
+  if (role === undefined) return refuse(`asked to admit node ${node}, which is not a member`)
+  if (record?.directoryId === directoryId) return done
+  if (role !== 'learner' || record?.directoryId !== '') {
+    const message = `asked to admit a new data directory of node ${node}, which has had another one`
+    return { kind: 'respond', response: errorResponse('forgotten', message) }
+  }
+  return propose(
+    { ...request, peerAddress: record.peer, httpAddress: record.http },
+    { kind: 'add-learner', node },
+  )
 }
 
 function announce(request: MemberRequest, view: LeaderView): Decision {
@@ -234,9 +254,10 @@ function wasRemoved({ node, removedAt }: MemberRecord, view: LeaderView): string
 }
 
 /** Builds the decision to propose a membership change, with the node's addresses if the request has any. */
-function propose({ node, peerAddress, httpAddress }: MemberRequest, step: MembershipStep): Decision {
-  const context =
-    peerAddress === '' ? {} : { context: encodeAddresses([{ node, peer: peerAddress, http: httpAddress }]) }
+function propose(request: MemberRequest, step: MembershipStep): Decision {
+  const { node, peerAddress: peer, httpAddress: http, directoryId } = request
+  const addresses = { node, peer, http, ...(directoryId !== undefined && { directoryId }) }
+  const context = peer === '' ? {} : { context: encodeAddresses([addresses]) }
   return { kind: 'propose', change: { transition: 'auto', steps: [step], ...context } }
 }
 

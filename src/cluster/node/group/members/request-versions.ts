@@ -1,4 +1,5 @@
 import type { GroupId, NodeId } from '../../../../foundation/ids.ts'
+import type { Admission } from '../../../storage/identity/identity.ts'
 import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { NodeStatus } from '../../../wire/node-status.ts'
 import type { OpenRequests } from '../../routing/open-requests.ts'
@@ -20,7 +21,7 @@ interface Asking {
   readonly router: Router
 }
 
-/** Requests a member's status. `reply` gets undefined if the member does not respond. */
+/** Requests a member's status. `reply` gets undefined if the member does not respond, or is not admitted yet. */
 export function requestVersions(
   { id, open, router }: Asking,
   member: NodeId,
@@ -32,6 +33,10 @@ export function requestVersions(
 
 function versionsIn(response: Response): Versions | undefined {
   if (response.status !== 'json') return undefined
-  const { version, protocol_version_max } = JSON.parse(response.json) as NodeStatus
+  const { version, protocol_version_max, admission } = JSON.parse(response.json) as NodeStatus & {
+    readonly admission?: Admission
+  }
+  // A learner must be admitted under the protocol version in which it was added, so it holds back a raise until then.
+  if (admission?.isAdmitted === false) return undefined
   return { dure: version, protocol: protocol_version_max }
 }

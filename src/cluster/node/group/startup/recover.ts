@@ -4,10 +4,16 @@ import type { RestoredState } from '../../../../protocols/raft/core.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { claimDirectory } from '../../../storage/identity/claim-directory.ts'
+import type { Admission } from '../../../storage/identity/identity.ts'
 import type { Log, RecoveredGroup } from '../../../storage/log/log.ts'
 import { openLog } from '../../../storage/log/open-log.ts'
 import type { Table, TableStore } from '../../../storage/table/table.ts'
-import { type NodeOptions, type OpenCallback, storageDefaults } from '../../options/node-options.ts'
+import {
+  foundersOf,
+  type NodeOptions,
+  type OpenCallback,
+  storageDefaults,
+} from '../../options/node-options.ts'
 import { detachEntries } from '../detach-bytes.ts'
 import { restoreGroup } from './restore.ts'
 
@@ -22,6 +28,7 @@ interface Releasable {
 export interface Recovered {
   readonly log: Log
   readonly tables: TableStore
+  readonly admission: Admission | undefined
   /** The groups that every node hosts. */
   readonly groups: readonly RecoveredState[]
   readonly copies: RecoveredQuorumReplicas
@@ -61,7 +68,13 @@ export function recover(
   const fail = (error: Error): void => done(asDureError(error), undefined)
   const { disk, clock, random } = runtime
   claimDirectory(
-    { disk, clusterId: options.clusterId, nodeId: options.nodeId, initialize: options.initialize },
+    {
+      disk,
+      clusterId: options.clusterId,
+      nodeId: options.nodeId,
+      initialize: options.initialize,
+      admission: firstAdmission(options),
+    },
     (error, identity) => {
       if (error !== undefined) return fail(error)
       const { segmentBytes } = { ...storageDefaults, ...options.storage }
@@ -88,7 +101,7 @@ export function recover(
           options.openTables((error, tables) => {
             if (tables === undefined)
               return fail(error ?? new Error('opening the tables returned neither tables nor an error'))
-            restoreGroups(options, opened, tables, done)
+            restoreGroups(options, opened, tables, identity?.admission, done)
           })
         },
       )
@@ -96,13 +109,22 @@ export function recover(
   )
 }
 
+/** The only founder of a cluster has no peer to ask, so its directory is admitted at once. */
+function firstAdmission(options: NodeOptions): Admission | undefined {
+  const { newDirectoryId: directoryId, nodeId } = options
+  if (directoryId === undefined) return undefined
+  if (foundersOf(options).join() !== `${nodeId}`) return { directoryId, isAdmitted: false }
+  return { directoryId, founders: { [nodeId]: directoryId }, isAdmitted: true }
+}
+
 function restoreGroups(
   options: NodeOptions,
   { log, groups }: { readonly log: Log; readonly groups: readonly RecoveredGroup[] },
   tables: TableStore,
+  admission: Admission | undefined,
   done: OpenCallback<Recovered>,
 ): void {
-  const founders = options.join === true ? [] : options.members.map(({ node }) => node)
+  const founders = foundersOf(options)
   // The entries are views of whole segments, which even a group that is never hosted would keep in memory.
   const logs = new Map(
     groups.map(({ group, hardState, base, entries }) => [
@@ -132,7 +154,7 @@ function restoreGroups(
       log: logs.get(QUORUM_REPLICAS_GROUP) ?? emptyGroup(QUORUM_REPLICAS_GROUP),
       release: () => release(QUORUM_REPLICAS_GROUP),
     }
-    done(undefined, { log, tables, groups: recovered, copies, restore, tableOf, isKnown })
+    done(undefined, { log, tables, admission, groups: recovered, copies, restore, tableOf, isKnown })
   } catch (error) {
     done(asDureError(error as Error), undefined)
   }

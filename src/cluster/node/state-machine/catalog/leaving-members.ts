@@ -9,8 +9,6 @@ import type { KeyspaceLoss } from '../../../../ports/cluster/node-removal.ts'
 export interface LeavingMembers {
   /** Nodes that are drained or about to be removed. They are assigned no replicas. */
   readonly leaving: readonly NodeId[]
-  /** Nodes that were up when their handover was requested, but had to wait for it to start. Absent in older rows. */
-  readonly waiting: readonly NodeId[]
   /** The leaving nodes that were verified to hold nothing that the cluster needs. */
   readonly handedOver: readonly NodeId[]
   /** The recently removed nodes, oldest first, each with the keyspaces that lost data because of its removal. */
@@ -19,7 +17,7 @@ export interface LeavingMembers {
 
 export const leavingMembersKey: Uint8Array = utf8('+copies\0departures')
 
-export const noLeavingMembers: LeavingMembers = { leaving: [], waiting: [], handedOver: [], removals: [] }
+export const noLeavingMembers: LeavingMembers = { leaving: [], handedOver: [], removals: [] }
 
 export const encodeLeavingMembers = (leavingMembers: LeavingMembers): Uint8Array =>
   utf8(JSON.stringify(leavingMembers))
@@ -31,9 +29,9 @@ export const encodeLeavingMembers = (leavingMembers: LeavingMembers): Uint8Array
 export function decodeLeavingMembers(value: Uint8Array | undefined): LeavingMembers {
   if (value === undefined) return noLeavingMembers
   try {
-    const found = { waiting: [], ...JSON.parse(text(value)) } as LeavingMembers
-    return [found.leaving, found.waiting, found.handedOver, found.removals].every(Array.isArray)
-      ? found
+    const { leaving, handedOver, removals } = JSON.parse(text(value)) as LeavingMembers
+    return [leaving, handedOver, removals].every(Array.isArray)
+      ? { leaving, handedOver, removals }
       : noLeavingMembers
   } catch {
     // Treat a row that cannot be parsed as listing no leaving members.

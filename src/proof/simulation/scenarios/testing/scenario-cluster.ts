@@ -467,13 +467,13 @@ export class ScenarioCluster {
   }
 
   /** Requests a membership change, and retries it through different nodes until it succeeds. */
-  changeMember(change: MemberRequest['change'], node: NodeId): void {
+  changeMember(change: MemberRequest['change'], node: NodeId, { force = false } = {}): void {
     const giveUpMs = this.world.nowMs + AGREEMENT_MS_MAX
     for (let attempt = 0; this.world.nowMs < giveUpMs; attempt++) {
       const { connected } = this
       const via = connected[attempt % connected.length]
       if (via !== undefined) {
-        const answer = this.askMember(change, node, { via })
+        const answer = this.askMember(change, node, { via, force })
         this.world.runUntil(() => answer.response !== undefined, { withinMs: REQUEST_TIMEOUT_MS })
         if (answer.response?.status === 'done') return
         if (answer.response?.status === 'error') {
