@@ -13,7 +13,7 @@ test('the configuration in the deployment guide matches the example, and a node 
   const shown = /```json\n([\s\S]*?)```/.exec(page)![1]!
   const written = readFileSync(example('node.json'), 'utf8')
   expect(JSON.parse(shown)).toEqual(JSON.parse(written))
-  expect(parseNodeArguments(['--config', example('node.json'), '--initialize'])).toMatchObject({
+  expect(parseNodeArguments(['--config', example('node.json')])).toMatchObject({
     nodeId: 1,
     listen: '10.0.0.1:7001',
     initialize: true,

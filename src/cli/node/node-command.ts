@@ -9,7 +9,7 @@ import { withExamples } from '../output/examples.ts'
 export function addNodeCommand(program: Command, args: readonly string[]): void {
   withExamples(withNodeFlags(program.command('node')), [
     ['dure node --config /etc/dure/node.json --initialize', 'a founder of the cluster'],
-    ['dure node --config /etc/dure/node.json', 'every later start'],
+    ['dure node --config /etc/dure/node.json', 'a node that already has its directory'],
   ])
     .description('run one node of a production cluster')
     .allowUnknownOption()

@@ -124,7 +124,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
           certificates: etc,
         }
         writeFileSync(join(etc, 'node.json'), JSON.stringify(settings))
-        await machines.start(node, '--config', join(etc, 'node.json'), '--initialize', '--log-level', 'error')
+        await machines.start(node, '--config', join(etc, 'node.json'), '--log-level', 'error')
       }),
     )
   })

@@ -113,11 +113,11 @@ describe.runIf(canRun)('compose.yaml, in namespaces', { timeout: 1_800_000 }, ()
     await shop('/demo/audit').toMatchObject({ verdict: 'balanced' })
   })
 
-  test('a node that has lost its volume refuses to start, and the shop starts without it', async () => {
+  test('a node that has lost its volume is refused, and the shop starts without it', async () => {
     await stopShop()
     compose.removeVolume('node3')
-    await expect(compose.up('node3')).rejects.toThrow('its log and its vote are lost')
     await compose.up('storefront')
+    expect(compose.logOf('node3')).toContain('its log and its vote are lost')
     await order('erin')
     await shipped('erin')
     for (const name of ['storefront', ...SERVICES, ...NODES]) await compose.stop(name)
