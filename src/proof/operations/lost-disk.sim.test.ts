@@ -106,7 +106,8 @@ test('a cluster forms only once all founders have met, and a disk may be lost be
     await scene.pause(5_000)
     expect(scene.hasLeader).toBe(false)
     await scene.loseDisk(3)
-    await scene.start(3, 2)
+    await scene.pause(3_000)
+    await scene.start(2, 3)
     await scene.write()
   }))
 
@@ -159,6 +160,7 @@ test('the only founder of a cluster that has grown stops when a member reaches i
     await scene.start(1)
     await scene.write()
     for (const node of [2, 3]) await scene.operator.add(node)
+    await scene.pause(1_000)
     await scene.loseDisk(1)
     const { members } = nodes
     nodes.members = [nodeId(1)]

@@ -180,6 +180,8 @@ export class AdmissionGate {
     this.#ask(peer, { kind: 'status' }, (response) => {
       this.#asking.delete(peer)
       if (response.status === 'json') received(JSON.parse(response.json) as PeerStatus)
+      // The peer may return with another directory, which the founders must not miss.
+      else this.#peers.delete(peer)
     })
   }
 
