@@ -1,220 +1,151 @@
-/** Values that lie this many steps ahead of a counter are taken to be the range of another shard. */
-const RANGE_GAP_STEPS = 100_000n
+import { DureError } from '../../foundation/errors.ts'
+
+/** A stored value that is this many steps ahead of every counter was chosen by the application, not generated. */
+const GAP_STEPS = 100_000n
 
 /** The state of a sequence or of an `auto_increment` column. */
 export interface IdCounter {
   readonly next: bigint
   /** Negative if the counter descends. */
   readonly step: bigint
-  /** `restart with` does not change it, so the counter need not have generated the values from here to `next`. */
-  readonly start: bigint
   /** The last value that the counter may generate. */
   readonly end: bigint
-  /** Whether the server advances the counter past every inserted row, so that a move does not keep ranges apart. */
-  readonly followsRows: boolean
-  /** Makes the counter continue after `last`. Returns the reason if it cannot. */
-  skipPast(last: bigint): Promise<string | undefined>
+  /** Makes the counter continue after `last`, which is one of its values. It never sets the counter back. */
+  skipPast(last: bigint): Promise<void>
+  /**
+   * Makes the counter generate `offset` plus multiples of `step`. Without `offset`, `step` is a multiple of the present
+   * one, and the counter keeps some of its values. Undefined if the server's settings decide the step.
+   */
+  readonly changeStep: ((step: bigint, offset?: bigint) => Promise<void>) | undefined
 }
 
 /** A column whose values one shard generates. */
 export interface GeneratedColumn {
+  readonly shard: string
   /** `table.column`, for messages. */
   readonly name: string
   /** The quoted table. */
   readonly table: string
   /** The quoted column. */
   readonly column: string
-  /** Returns the counter, or the reason why it cannot be read. */
-  readonly readCounter: () => Promise<IdCounter | string>
+  /** Whether its unique keys include the shard key, so that different shards may generate the same values. */
+  readonly isScoped: boolean
+  /** Whether the column alone is a unique key. */
+  readonly isUnique: boolean
+  /** Whether the column holds the counter's integers, and the user sees all rows. */
+  readonly isSearchable: boolean
+  readonly readCounter: () => Promise<IdCounter>
   readonly runSql: (text: string) => Promise<readonly Readonly<Record<string, string | null>>[]>
 }
 
-/** Reports a column for which several shards may generate the same values. */
-type OnOverlap = (column: string, reason?: string) => void
-
-/** Calls `use` with the generated columns of each table of a shard. They are valid until it returns. */
-export type UseColumns = (
-  shard: string,
-  use: (columns: readonly GeneratedColumn[]) => Promise<void>,
-) => Promise<void>
-
-/**
- * Before a move, advances the target's counters past the values that the source has issued, and reports the columns
- * whose values may still repeat. `isNew` says that the target owns no slots, so that nothing uses its counters.
- */
-export async function passSourceCounters(
-  sources: readonly GeneratedColumn[],
-  targets: readonly GeneratedColumn[],
-  isNew: boolean,
-  onOverlap: OnOverlap,
-): Promise<void> {
-  for (const { name, readCounter } of targets) {
-    const source = sources.find((each) => each.name === name)
-    if (source === undefined) continue
-    const [own, other] = [await readCounter(), await source.readCounter()]
-    if (typeof own === 'string') onOverlap(name, own)
-    else if (typeof other === 'string') onOverlap(name, other)
-    else {
-      const last = await lastIssued(source, other, own, isNew)
-      const failure = last === undefined ? undefined : await own.skipPast(last)
-      // Counters that have ranges never need to pass each other's values.
-      const isShared = last === undefined ? mayMeet(own, other) : !areInterleaved(own, other)
-      if (failure !== undefined || isShared) onOverlap(name, failure)
-    }
+/** Classifies a column by the unique keys of its table, each of which is a list of columns. */
+export function uniquenessOf(
+  column: string,
+  shardKey: string,
+  keys: readonly (readonly string[])[],
+): Pick<GeneratedColumn, 'isScoped' | 'isUnique'> {
+  const own = keys.filter((key) => key.includes(column))
+  return {
+    isScoped: column === shardKey || (own.length > 0 && own.every((key) => key.includes(shardKey))),
+    isUnique: own.some((key) => key.length === 1),
   }
 }
 
-/** After a move's inserts, advances the target's sequences past the rows that arrived, and reports those columns. */
-export async function passArrivedRows(
-  targets: readonly GeneratedColumn[],
-  onOverlap: OnOverlap,
+export function refuseCounter(
+  { name, shard }: Pick<GeneratedColumn, 'name' | 'shard'>,
+  problem: string,
+): never {
+  throw new DureError('invalid', `rebalance can't give ${shard} its own values for ${name}: ${problem}`)
+}
+
+/** Advances a counter past the values that `others` may have issued, including those of deleted rows. */
+export async function passCounters(generated: GeneratedColumn, others: readonly IdCounter[]): Promise<void> {
+  const counter = await generated.readCounter()
+  const sharing = others.filter((other) => shareRange(counter, other))
+  const distance = ahead(counter, farthestOf(counter, sharing))
+  // The others may have had a smaller step, so any value before their next one counts as issued.
+  if (distance > 0n)
+    await skipPast(generated, counter, counter.next + ((distance - 1n) / abs(counter.step)) * counter.step)
+}
+
+/** Advances a counter past the values that it would generate although `shards` store them. */
+export async function passStoredValues(
+  generated: GeneratedColumn,
+  shards: readonly GeneratedColumn[],
+  others: readonly IdCounter[],
 ): Promise<void> {
-  for (const target of targets) {
-    const { name, readCounter } = target
-    const before = await readCounter()
-    if (typeof before === 'string') onOverlap(name, before)
-    else if (!before.followsRows) {
-      const found = await lastStored(target, before, hasNoRange(before) ? before.end : nearEndOf(before))
-      if (found === undefined) continue
-      // The target keeps inserting. A value is not its own only if it is ahead of a counter that is read afterwards.
-      const after = await readCounter()
-      if (typeof after === 'string') onOverlap(name, after)
-      else if (ahead(after, found) >= 0n)
-        onOverlap(name, await after.skipPast(await lastBeforeGap(target, { ...after, next: found })))
-    }
+  for (;;) {
+    const before = await generated.readCounter()
+    const limit = farthestOf(before, others) + before.step * GAP_STEPS
+    const found: bigint[] = []
+    for (const shard of shards)
+      found.push(...(await lastStored(shard, before, reaches(before, limit) ? limit : before.end)))
+    if (found.length === 0) return
+    const last = found.reduce((one, other) => (ahead(before, one) > ahead(before, other) ? one : other))
+    // The shard keeps inserting. A value is not its own only if it is ahead of a counter that is read afterwards.
+    const after = await generated.readCounter()
+    if (ahead(after, last) < 0n) return
+    await skipPast(generated, after, last)
   }
 }
 
-/** Reports the columns for which a shard may soon generate a value that another one generates or stores. */
-export async function compareShards(
-  shards: readonly string[],
-  useColumns: UseColumns,
-  onOverlap: OnOverlap,
-): Promise<void> {
-  const counters: { readonly shard: string; readonly name: string; readonly counter: IdCounter }[] = []
-  const othersOf = (shard: string, name: string): readonly IdCounter[] =>
-    counters.filter((each) => each.name === name && each.shard !== shard).map(({ counter }) => counter)
-  for (const shard of shards)
-    await useColumns(shard, async (columns) => {
-      for (const { name, readCounter } of columns) {
-        const counter = await readCounter()
-        if (typeof counter === 'string') onOverlap(name, counter)
-        else {
-          if (othersOf(shard, name).some((other) => mayMeet(counter, other))) onOverlap(name)
-          counters.push({ shard, name, counter })
-        }
-      }
-    })
-  for (const shard of shards)
-    await useColumns(shard, async (columns) => {
-      for (const { name, table, column, runSql } of columns) {
-        const upcoming = othersOf(shard, name).map((other) => generatesSql(column, other, nearEndOf(other)))
-        if (upcoming.length === 0) continue
-        const found = await runSql(`select 1 from ${table} where ${upcoming.join(' or ')} limit 1`)
-        if (found.length > 0) onOverlap(name, `${shard} stores values that another shard has yet to generate`)
-      }
-    })
+/** Advances the sequences of a move's target past the rows that arrived. Only a scoped column can collide with them. */
+export async function passArrivedRows(columns: readonly GeneratedColumn[]): Promise<void> {
+  for (const column of columns) if (column.isScoped) await passStoredValues(column, [column], [])
 }
 
-/** Returns the last value that `own` must skip because the source has issued or stores it. */
-async function lastIssued(
-  source: GeneratedColumn,
-  other: IdCounter,
-  own: IdCounter,
-  isNew: boolean,
-): Promise<bigint | undefined> {
-  const isInterleaved = areInterleaved(other, own)
-  // The source keeps issuing ids between moves. Following it gains nothing, and can cost a table lock each time.
-  if (!isNew) return isInterleaved ? lastTaken(source, own) : undefined
-  // If the source starts further on, its range begins there.
-  const isBelowRange = !isInterleaved && other.start !== own.next && reaches(own, other.start)
-  const range = isBelowRange ? { ...own, end: other.start - directionOf(own) } : own
-  const distance = ahead(own, other.next)
-  const passesCounter =
-    directionOf(other) === directionOf(own) &&
-    distance > 0n &&
-    reaches(range, other.next) &&
-    (isInterleaved || hasNoRange(own) || distance <= rangeGapOf(own))
-  if (!passesCounter) return lastTaken(source, range)
-  // The source may have had a smaller step, so any value before its next one counts as issued.
-  const last = own.next + ((distance - 1n) / abs(own.step)) * own.step
-  return (await lastTaken(source, { ...range, next: last + own.step })) ?? last
+async function skipPast(generated: GeneratedColumn, counter: IdCounter, last: bigint): Promise<void> {
+  if (!reaches(counter, last + counter.step))
+    refuseCounter(
+      generated,
+      `its counter ends at ${counter.end}, and ${last} is taken. Raise its limit, or give it another range`,
+    )
+  await counter.skipPast(last)
 }
 
-/** Whether two counters may generate the same value before either has crossed a gap between ranges. */
-function mayMeet(one: IdCounter, other: IdCounter): boolean {
-  if (areInterleaved(one, other)) return false
-  if (one.followsRows) return true
-  const canMeet = [one.next, other.next].some((value) => reaches(one, value) && reaches(other, value))
-  return canMeet && abs(one.next - other.next) <= rangeGapOf(one)
-}
-
-/** Returns the last stored value that `counter` would generate before it reaches a gap between ranges. */
-async function lastTaken(generated: GeneratedColumn, counter: IdCounter): Promise<bigint | undefined> {
-  // Look for a near value first, because every move would otherwise sort all rows of a distant range.
-  const near = await lastStored(generated, counter, nearEndOf(counter))
-  return near === undefined ? undefined : lastBeforeGap(generated, { ...counter, next: near })
-}
-
-/** Returns the last stored value that `counter` would generate, up to `end`. */
+/** Returns the last stored value that `counter` would generate up to `end`, if there is one. */
 async function lastStored(
-  { table, column, runSql }: GeneratedColumn,
-  counter: IdCounter,
+  { table, column, isSearchable, runSql }: GeneratedColumn,
+  { next, step }: IdCounter,
   end: bigint,
-): Promise<bigint | undefined> {
-  const [found] = await runSql(
-    `select max(${distanceSql(column, counter)}) as distance from ${table} where ${generatesSql(column, counter, end)}`,
-  )
-  return found!.distance === null ? undefined : counter.next + BigInt(found!.distance!) * directionOf(counter)
+): Promise<readonly bigint[]> {
+  if (!isSearchable) return []
+  const [low, high, order] = step > 0n ? [next, end, 'desc'] : [end, next, 'asc']
+  const rows =
+    await runSql(`select ${column} as taken from ${table} where ${column} between ${low} and ${high}
+    and mod(cast(${column} as decimal(20)) - (${next}), ${step}) = 0 order by 1 ${order} limit 1`)
+  return rows.map(({ taken }) => BigInt(taken!))
 }
 
-/** Follows the stored values from `counter.next`, which is one of them, to the first gap between ranges. */
-async function lastBeforeGap(
-  { table, column, runSql }: GeneratedColumn,
-  counter: IdCounter,
-): Promise<bigint> {
-  const [found] = await runSql(`select min(distance) as distance from (
-    select distance, lead(distance) over (order by distance) as following from (
-      select ${distanceSql(column, counter)} as distance from ${table} where ${generatesSql(column, counter, counter.end)}
-      union all select 0
-    ) taken
-  ) gaps where following is null or following - distance > ${rangeGapOf(counter)}`)
-  return counter.next + BigInt(found!.distance!) * directionOf(counter)
-}
+/** Whether two counters can never generate the same value. */
+export const areDisjoint = (one: IdCounter, other: IdCounter): boolean =>
+  areInterleaved(one, other) || !shareRange(one, other)
 
-const distanceSql = (column: string, counter: IdCounter): string =>
-  `(cast(${column} as decimal(20)) - (${counter.next})) * (${directionOf(counter)})`
+type Progression = Pick<IdCounter, 'next' | 'step'>
 
-/** Builds the condition that `counter` would generate the value of a column, up to `end`. */
-function generatesSql(column: string, counter: IdCounter, end: bigint): string {
-  const { next, step } = counter
-  const bounds = step > 0n ? [next, end] : [end, next]
-  return `(${column} between ${bounds.join(' and ')} and mod(${distanceSql(column, counter)}, ${step}) = 0)`
-}
-
-/** Whether the steps of two counters keep them from ever generating the same value. */
-const areInterleaved = (one: IdCounter, other: IdCounter): boolean =>
+/** Whether their steps alone keep two counters from generating the same value. */
+export const areInterleaved = (one: Progression, other: Progression): boolean =>
   (one.next - other.next) % greatestCommonDivisor(one.step, other.step) !== 0n
+
+/** Whether a value lies between a counter and its end. An exhausted counter reaches none. */
+export const reaches = (counter: IdCounter, value: bigint): boolean =>
+  ahead(counter, value) >= 0n && ahead(counter, value) <= ahead(counter, counter.end)
+
+/** Returns the first value from `value` on, in the direction of `step`, that is `offset` plus a multiple of `step`. */
+export const alignedTo = (value: bigint, step: bigint, offset: bigint): bigint =>
+  value + ((((offset - value) % step) + step) % step)
+
+export const abs = (value: bigint): bigint => (value < 0n ? -value : value)
+
+const shareRange = (one: IdCounter, other: IdCounter): boolean =>
+  [one.next, other.next, one.end].some((value) => reaches(one, value) && reaches(other, value))
+
+/** The next value of whichever counter is farthest in the direction of `counter`. */
+const farthestOf = (counter: IdCounter, others: readonly IdCounter[]): bigint =>
+  others.reduce((far, { next }) => (ahead(counter, next) > ahead(counter, far) ? next : far), counter.next)
+
+/** How far a value lies ahead of a counter, in the counter's direction. */
+const ahead = ({ next, step }: IdCounter, value: bigint): bigint => (step > 0n ? value - next : next - value)
 
 const greatestCommonDivisor = (a: bigint, b: bigint): bigint =>
   b === 0n ? a : greatestCommonDivisor(b, a % b)
-
-/** A sequence that is still at 1 was not given a range, and `auto_increment` cannot keep one. */
-const hasNoRange = ({ next, followsRows }: IdCounter): boolean => followsRows || abs(next) === 1n
-
-/** How far a value lies ahead of a counter, in the counter's direction. */
-const ahead = (counter: IdCounter, value: bigint): bigint => (value - counter.next) * directionOf(counter)
-
-/** Whether a value lies between a counter and its end. An exhausted counter reaches none. */
-const reaches = (counter: IdCounter, value: bigint): boolean =>
-  ahead(counter, value) >= 0n && ahead(counter, value) <= ahead(counter, counter.end)
-
-/** The last value that is too near a counter to belong to another range. */
-function nearEndOf(counter: IdCounter): bigint {
-  const value = counter.next + counter.step * RANGE_GAP_STEPS
-  return reaches(counter, value) ? value : counter.end
-}
-
-const directionOf = ({ step }: IdCounter): bigint => (step > 0n ? 1n : -1n)
-const rangeGapOf = ({ step }: IdCounter): bigint => abs(step) * RANGE_GAP_STEPS
-const abs = (value: bigint): bigint => (value < 0n ? -value : value)

@@ -24,12 +24,7 @@ export interface MoveAttempt {
 }
 
 export interface PartMover {
-  /** `isPartial` says that more slots will follow between the same shards. */
-  readonly attempt: (
-    stored: StoredMap,
-    move: SlotMove,
-    options: { readonly isPartial: boolean },
-  ) => Promise<MoveAttempt>
+  readonly attempt: (stored: StoredMap, move: SlotMove) => Promise<MoveAttempt>
   readonly betweenParts: () => Promise<void>
   readonly onMoved: (map: ShardMap, move: SlotMove) => void
   readonly warn: WarnOnce
@@ -63,15 +58,15 @@ export async function moveInParts(
   const { from, to } = move
   let stored = first
   const slotsOn = (shard: string) => move.slots.filter((slot) => stored.map.slots[slot] === shard)
-  const attempt = async (next: SlotMove, isPartial = false) => {
-    const result = await mover.attempt(stored, next, { isPartial })
+  const attempt = async (next: SlotMove) => {
+    const result = await mover.attempt(stored, next)
     stored = result.stored
     if (result.rejection === undefined) mover.onMoved(stored.map, next)
     return result.rejection
   }
 
   for (const slots of parts.slice(0, -1)) {
-    const rejection = await attempt({ from, to, slots }, true)
+    const rejection = await attempt({ from, to, slots })
     if (rejection !== undefined) {
       mover.warn(
         'shard-move-undivided',

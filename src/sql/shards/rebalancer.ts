@@ -1,9 +1,7 @@
-import { errorText } from '../../blocks/core/error-text.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { newestVersion, type ShardStates } from './discover-map.ts'
 import { checkEmpty, refuseNullKeys, shardsToDrain } from './drain-checks.ts'
 import { checkReferenceRows } from './existing-rows.ts'
-import { compareShards, type UseColumns } from './id-counters.ts'
 import {
   changedKeys,
   findMisplaced,
@@ -16,6 +14,7 @@ import {
 } from './misplaced-rows.ts'
 import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
 import { waitForSearches } from './running-statements.ts'
+import { separateIds } from './separate-ids.ts'
 import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
@@ -38,8 +37,6 @@ export interface RebalancerDependencies {
 export class Rebalancer {
   readonly #dependencies: RebalancerDependencies
   readonly #dialect: ShardDialect
-  /** The columns that the current rebalance has reported. */
-  readonly #overlapping = new Set<string>()
 
   constructor(dependencies: RebalancerDependencies) {
     this.#dependencies = dependencies
@@ -52,34 +49,31 @@ export class Rebalancer {
     shards: readonly string[],
     options: ShardRebalanceOptions,
   ): Promise<StoredMap> {
-    this.#overlapping.clear()
     let stored = await this.#resolve(tables)
     const drained = shardsToDrain(options.without ?? [], this.#dialect.shards, stored.map)
     const moves = movesTo(stored.map, shards)
     const { check, countRows, runningStatements } = this.#dialect
-    const uniqueColumns = new Map<SlotMove, readonly string[]>()
     for (const move of moves) {
       const moving = this.#contextOf(move, tables, stored.map.version + 1)
-      uniqueColumns.set(move, await check(moving))
+      await check(moving)
       if (isNew(stored.map, move.to) || drained.includes(move.from))
         checkReferenceRows(moving, await countRows(move.from), await countRows(move.to))
     }
     for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
     await this.#checkDeclared(stored.map, tables, moves, options)
     stored = await this.#declare(stored, tables)
+    await separateIds(this.#dialect, stored.map, tables, moves)
     stored = await this.#placeRows(stored, tables, drained, options)
     for (const move of moves) {
       const parts = partsOf(move, stored.map, tables, await countRows(move.from))
       stored = await moveInParts(stored, move, parts, {
-        attempt: (before, part, { isPartial }) =>
-          this.#attempt(before, part, tables, isPartial ? uniqueColumns.get(move)! : []),
+        attempt: (before, part) => this.#attempt(before, part, tables),
         betweenParts: () => waitForSearches(this.#dialect.shards, runningStatements),
         onMoved: (map, moved) => this.#reportProgress(map, moved, moves),
         warn: this.#dependencies.warn,
       })
     }
     await checkEmpty(this.#dialect, drained, stored.map, tables)
-    if (moves.length > 0 && shards.length > 1) await this.#compareIds(shards, tables)
     return stored
   }
 
@@ -93,30 +87,7 @@ export class Rebalancer {
   }
 
   #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
-    return { ...move, tables, version, onOverlap: this.#reportOverlap }
-  }
-
-  readonly #reportOverlap: MoveContext['onOverlap'] = (column, reason) => {
-    this.#overlapping.add(column)
-    this.#dependencies.warn(
-      'shard-ids-overlap',
-      `several shards may generate the same values for ${column}${reason ? ` (${reason})` : ''}, and rows with equal keys cannot move to one shard. Give each shard its own values, or include the shard key in the primary key`,
-    )
-  }
-
-  /** Compares all shards, because two that exchange no rows can still generate the same ids. */
-  async #compareIds(shards: readonly string[], tables: ShardTables): Promise<void> {
-    const useColumns: UseColumns = (shard, use) => this.#dialect.useGenerated(shard, tables, use)
-    const onOverlap: MoveContext['onOverlap'] = (column, reason) => {
-      if (!this.#overlapping.has(column)) this.#reportOverlap(column, reason)
-    }
-    // All rows have moved, so the rebalance has succeeded even if this fails.
-    await compareShards(shards, useColumns, onOverlap).catch((error) =>
-      this.#dependencies.warn(
-        'shard-ids-overlap',
-        `the rows have moved, but the generated ids of the shards could not be compared: ${errorText(error)}. Check that each shard has its own values`,
-      ),
-    )
+    return { ...move, tables, version }
   }
 
   async #checkDrainable(map: ShardMap, from: string, to: string, tables: ShardTables): Promise<void> {
@@ -180,7 +151,7 @@ export class Rebalancer {
     if (moves.length > 0) stored = await this.#replace(stored, { ...map, scanned: {} })
     for (const move of moves) {
       stored = await moveThereAndBack(stored, move, partsOf(move, map, tables, await countRows(move.from)), {
-        attempt: (before, part) => this.#attempt(before, part, tables, []),
+        attempt: (before, part) => this.#attempt(before, part, tables),
         betweenParts: () => waitForSearches(shards, runningStatements),
       })
     }
@@ -214,21 +185,11 @@ export class Rebalancer {
     )
   }
 
-  /** Makes one move, and recovers it if it fails. It is rejected if both shards may generate a value of `distinct`. */
-  async #attempt(
-    stored: StoredMap,
-    move: SlotMove,
-    tables: ShardTables,
-    distinct: readonly string[],
-  ): Promise<MoveAttempt> {
+  /** Makes one move, and recovers it if it fails. */
+  async #attempt(stored: StoredMap, move: SlotMove, tables: ShardTables): Promise<MoveAttempt> {
     const moving = this.#contextOf(move, tables, stored.map.version + 1)
-    const onOverlap: MoveContext['onOverlap'] = (column, reason) => {
-      moving.onOverlap(column, reason)
-      if (distinct.includes(column))
-        throw new DureError('invalid', `both shards could generate the same ${column} between two parts`)
-    }
     try {
-      return { stored: await this.#move(stored, { ...moving, onOverlap }) }
+      return { stored: await this.#move(stored, moving) }
     } catch (error) {
       // Report the original error. If recovery fails too, the move stays in the shard map, and the next rebalance
       // repeats the recovery and reports why it fails.

@@ -15,8 +15,6 @@ export interface MoveContext extends SlotMove {
   readonly tables: ShardTables
   /** The shard map version after the move. */
   readonly version: number
-  /** Reports a column, as `table.column`, for which several shards may generate the same values. */
-  readonly onOverlap: (column: string, reason?: string) => void
 }
 
 /** The operations that a dialect provides to the router. */
@@ -44,12 +42,9 @@ export interface ShardDialect extends RowReader {
   ) => Promise<void>
   /** Counts the rows whose shard key is null, in the same tables as `countKeysIn`. */
   readonly countNullKeys: (shard: string, tables: ShardTables) => Promise<RowCounts>
-  /**
-   * Throws if the schemas of the two shards would keep rows from being copied exactly. Returns the columns, as
-   * `table.column`, of the target's unique keys that do not include the shard key.
-   */
-  readonly check: (moving: MoveContext) => Promise<readonly string[]>
-  /** Calls `use` for each sharded table, with the columns whose values the shard generates. */
+  /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
+  readonly check: (moving: MoveContext) => Promise<void>
+  /** Calls `use` with the sharded tables' columns whose values the shard generates. They are valid until it returns. */
   readonly useGenerated: (
     shard: string,
     tables: ShardTables,

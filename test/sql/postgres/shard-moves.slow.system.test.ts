@@ -180,9 +180,9 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
   test.each(['', 'deferrable initially deferred'])(
     'a key collision leaves the rows in place %s',
     async (how) => {
-      await onBoth(`create table o (id serial primary key ${how}, c int)`)
+      await onBoth(`create table o (id int primary key ${how}, c int)`)
       await using shop = open()
-      await fill(shop)
+      await fill(shop, 'insert into o select count(*), $C from o')
       await expect(shop.rebalance({ o: 'c' }, EMPTY_A)).rejects.toThrow(/b rejects rows of o: duplicate key/)
       await expectReachable(shop)
       await shop.rebalance({ o: 'c' })
@@ -260,9 +260,9 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
 
   test('slots that version 0.2 stranded by a collision return, with their dates', async () => {
     await ask(urlOf('a'), `alter database a${round} set datestyle = 'SQL, DMY'`)
-    await onBoth("create table o (id serial primary key, c int, d date default '2026-03-04')")
+    await onBoth("create table o (id int primary key, c int, d date default '2026-03-04')")
     await using shop = open()
-    await fill(shop)
+    await fill(shop, 'insert into o select count(*), $C from o')
     const maps = new ShardMaps(store, 'default', ['a', 'b'])
     const stored = (await maps.read())!
     const slots = stored.map.slots.flatMap((owner, slot) => (owner === 'a' ? [slot] : []))

@@ -1,14 +1,16 @@
 import pg from 'pg'
-import { afterAll, beforeAll, beforeEach, describe, expect, type Mock, test, vi } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
+import { firstMap, slotOf } from '../../../src/sql/shards/shard-map.ts'
 import { tested } from '../../support/servers/tested-server.ts'
 import { type Database, dialects, newDure, type ShardServer, type Shop } from '../shard-servers.ts'
 
 const CUSTOMERS = Array.from({ length: 20 }, (_, i) => i + 1)
 const tables = { orders: 'customer' }
 const ORDERS = `insert into orders (customer) values ${CUSTOMERS.map((id) => `(${id})`)}`
-/** Rows without a shard key stay on the source. */
-const STAYING = `insert into orders (customer) values ${CUSTOMERS.map(() => '(null)')}`
+const ORDERS_OF = (id: number) => `insert into orders (customer) values ${CUSTOMERS.map(() => `(${id})`)}`
+/** The orders of one customer stay on the source. */
+const STAYING = ORDERS_OF(CUSTOMERS.find((id) => firstMap(['a', 'b']).slots[slotOf(String(id))] === 'a')!)
 
 /** Inserts an order for each customer, and returns the ids that the shards generated. */
 async function order(shop: Shop): Promise<number[]> {
@@ -23,20 +25,16 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
     let dure: Dure
     let a: Database
     let b: Database
-    let warn: Mock
     beforeAll(async () => {
       server = await start(cleanup)
     }, 180_000)
     afterAll(() => cleanup.disposeAsync(), 60_000)
     beforeEach(async () => {
-      warn = vi.fn()
-      dure = newDure({ logger: { debug() {}, info() {}, warn, error: warn } })
+      dure = newDure()
       a = await server.create()
       b = await server.create()
     }, 60_000)
     const open = (url = b.url) => server.open(dure, { a: a.url, b: url })
-    const overlaps = () =>
-      warn.mock.calls.filter(([{ event }]) => event === 'shard-ids-overlap').map(([, message]) => message)
     const tableOf = (id: string) => `create table orders (id ${id} primary key, customer int, is_new int)`
     const withSequence = (options: string) =>
       isPostgres
@@ -48,11 +46,129 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       const ids = await order(shop)
       expect(new Set(ids).size).toBe(CUSTOMERS.length)
       expect(ids.filter((id) => Math.abs(id) <= issued)).toEqual([])
-      expect(overlaps()).toEqual([])
+    }
+
+    /** Inserts on every shard until each counter has overtaken where the others were, and expects no id twice. */
+    async function expectDistinct(...shards: readonly Database[]): Promise<number[]> {
+      const ids: number[] = []
+      for (const shard of shards) {
+        for (let i = 0; i < 5; i++) await shard.query(ORDERS_OF(await ownedBy(shard)))
+        ids.push(...(await shard.query('select id from orders')).map(({ id }) => Number(id)))
+      }
+      expect(ids.length - new Set(ids).size).toBe(0)
+      return ids
+    }
+    async function ownedBy(shard: Database): Promise<number> {
+      return Number((await shard.query('select min(customer) as id from orders'))[0]!.id)
+    }
+    async function stepsOf(...shards: readonly Database[]): Promise<number[]> {
+      const text = `select ${isPostgres ? 'increment_by as step from pg_sequences where schemaname = current_schema' : 'increment as step from ids'}`
+      return Promise.all(shards.map(async (shard) => Number((await shard.query(text))[0]!.step)))
     }
 
     if (isPostgres || !tested.isMysql)
       describe('sequences', () => {
+        test.each(
+          isPostgres
+            ? [tableOf('serial'), tableOf('int generated always as identity (increment by -1)')]
+            : [withSequence(''), withSequence('nocache increment by -1')],
+        )('equal sequences are interleaved, also for a third shard: %s', async (schema) => {
+          const c = await server.create()
+          for (const each of [a, b, c]) await each.query(schema)
+          await a.query(ORDERS)
+          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+          await shop.rebalance(tables, { without: ['c'] })
+          await expectNewIds(shop, 20)
+          await expectDistinct(a, b)
+          await shop.rebalance(tables)
+          await shop.rebalance(tables)
+          expect((await stepsOf(a, b, c)).map(Math.abs).sort()).toEqual([2, 4, 4])
+          expect(Math.max(...(await expectDistinct(a, b, c)).map(Math.abs))).toBeLessThan(10_000)
+          await shop.rebalance(tables, { without: ['a', 'b'] })
+          await expectDistinct(c)
+        })
+
+        test('a rebalance that moves nothing separates the sequences of empty shards', async () => {
+          for (const each of [a, b]) await each.query(withSequence('start with 1'))
+          await using shop = open()
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 0)
+          if (!isPostgres) return
+          for (const each of [a, b]) await each.query('truncate orders restart identity')
+          await expectNewIds(shop, 0)
+        })
+
+        test('shards are added while sessions insert from their caches', async () => {
+          const c = await server.create()
+          for (const each of [a, b, c]) await each.query(withSequence('cache 50'))
+          await a.query(ORDERS)
+          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+          const untilMs = performance.now() + 60_000
+          let isRunning = true
+          const writers = CUSTOMERS.slice(0, 6).map(async (id) => {
+            while (isRunning && performance.now() < untilMs)
+              await shop.on(id, `insert into orders (customer) values (${id})`)
+          })
+          try {
+            await shop.rebalance(tables, { without: ['c'] })
+            await shop.rebalance(tables)
+          } finally {
+            isRunning = false
+            await Promise.all(writers)
+          }
+          await expectDistinct(a, b, c)
+        })
+
+        test('ids that were issued twice are named, and no more follow', async () => {
+          for (const each of [a, b]) await each.query(withSequence('cache 50'))
+          await using shop = open()
+          await order(shop)
+          await expect(shop.rebalance(tables, { without: ['a'] })).rejects.toThrow(
+            /store the same id.*orders\.id: 1 \(a, b\), 2 \(a, b\)/s,
+          )
+          for (const each of [a, b]) await each.query('update orders set is_new = 0')
+          await expectNewIds(shop, 20)
+          await b.query('update orders set id = -id where is_new = 0')
+          await shop.rebalance(tables, { without: ['a'] })
+          await expectDistinct(b)
+        })
+
+        test('a rebalance that fails after it has changed one sequence is continued by the next', async () => {
+          for (const each of [a, b]) await each.query(withSequence('start with 1'))
+          await a.query(ORDERS)
+          await b.query(`begin; select nextval(${isPostgres ? `'${sequence}'` : sequence})`)
+          await using shop = open()
+          await expect(shop.rebalance(tables)).rejects.toThrow('Call rebalance again when')
+          await b.query('rollback')
+          expect(await stepsOf(a, b)).toEqual([2, 1])
+          await shop.rebalance(tables)
+          expect(await stepsOf(a, b)).toEqual([2, 2])
+          await expectNewIds(shop, 20)
+        })
+
+        test('a key that includes the shard key keeps its step, and passes the rows that arrive', async () => {
+          const schema = withSequence('start with 1').replace(
+            ' primary key, customer int',
+            ', customer int, primary key (customer, id)',
+          )
+          for (const each of [a, b]) await each.query(schema)
+          await a.query(`${ORDERS}; insert into orders (id, customer) select 500, customer from orders`)
+          await using shop = open()
+          await shop.rebalance(tables, { without: ['a'] })
+          await expectNewIds(shop, 500)
+          expect(await stepsOf(a, b)).toEqual([1, 1])
+        })
+
+        test('a new shard without a range is refused if the others have ranges', async () => {
+          const c = await server.create()
+          await a.query(withSequence('maxvalue 1000'))
+          await b.query(withSequence('start with 1001'))
+          await c.query(withSequence('start with 1'))
+          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+          await expect(shop.rebalance(tables)).rejects.toThrow('Give it a separate range')
+          expect(await stepsOf(a, b, c)).toEqual([1, 1, 1])
+        })
+
         test.each([
           ['rows that stay', 1, `${ORDERS}; ${STAYING}`],
           ['deleted rows', 1, `${ORDERS}; ${STAYING}; delete from orders where id > 1`],
@@ -77,7 +193,6 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         })
 
         test.each([
-          ['start with 1000000', 'start with 1', STAYING],
           ['start with 1001', 'start with 1 maxvalue 1000', ORDERS],
           ['start with 1000000', 'increment by -1', ORDERS],
         ])('a source with "%s" leaves a target with "%s" in its range', async (source, target, history) => {
@@ -90,7 +205,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           expect(Number(row!.id)).toBeLessThan(1000)
         })
 
-        test('ranges that are set by "restart with" are not reported', async () => {
+        test('ranges that are set by "restart with" are kept', async () => {
           await a.query(
             `${withSequence('maxvalue 3000')}; alter sequence ${sequence} restart with 2001; ${ORDERS}`,
           )
@@ -100,15 +215,14 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           await expectNewIds(shop, 1000)
         })
 
-        test('a new shard that is still at 1 passes a distant counter, and is reported', async () => {
+        test('a new shard that is still at 1 passes a distant counter', async () => {
           await a.query(
             `${withSequence('start with 1')}; alter sequence ${sequence} restart with 5000001; ${STAYING}`,
           )
           await b.query(withSequence('start with 1'))
           await using shop = open()
           await shop.rebalance(tables)
-          expect(Math.min(...(await order(shop)))).toBeGreaterThan(5_000_000)
-          expect(overlaps()).toEqual([expect.stringContaining('orders.id')])
+          await expectNewIds(shop, 5_000_000)
         })
 
         test('one row with the highest id does not exhaust the sequence of a new shard', async () => {
@@ -134,34 +248,39 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           await expectNewIds(shop, 20)
         })
 
-        test.each([
-          [2, 1],
-          [3, 0],
-        ])('new shards that start with 2 and %i cause %i warnings', async (start, warnings) => {
-          const c = await server.create()
-          await a.query(`${withSequence('increment by 10')}; ${ORDERS}`)
-          await b.query(withSequence('increment by 10 start with 2'))
-          await c.query(withSequence(`increment by 10 start with ${start}`))
-          await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
-          await shop.rebalance(tables)
-          expect(overlaps()).toHaveLength(warnings)
-        })
+        test.each([1, 2, 3])(
+          'a shard that starts with %i leaves the steps of interleaved shards alone',
+          async (start) => {
+            const c = await server.create()
+            await a.query(`${withSequence('increment by 10')}; ${ORDERS}`)
+            await b.query(withSequence('increment by 10 start with 2'))
+            await c.query(withSequence(`increment by 10 start with ${start}`))
+            await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
+            await shop.rebalance(tables)
+            expect(await stepsOf(a, b, c)).toEqual([10, 10, 10])
+            await expectDistinct(a, b, c)
+          },
+        )
 
-        test('a stored id that an existing shard has yet to generate is reported', async () => {
+        test('a stored id that an existing shard has yet to generate is skipped', async () => {
           const c = await server.create()
           for (const [i, each] of [a, b, c].entries())
             await each.query(withSequence(`increment by 10 start with ${i + 1}`))
           await using shop = server.open(dure, { a: a.url, b: b.url, c: c.url })
           await shop.rebalance(tables, { without: ['c'] })
-          await b.query('insert into orders (id) values (501)')
+          await order(shop)
+          await b.query(`insert into orders (id, customer) values (501, ${await ownedBy(b)})`)
           await shop.rebalance(tables)
-          expect(overlaps()).toEqual([expect.stringContaining('b stores values')])
+          await expectDistinct(a, b)
         })
 
         if (isPostgres)
-          test('an insert on the target is not taken for a row that arrived', async () => {
+          test('an insert on the target is not taken for an id of another shard', async () => {
             await a.query(`${withSequence('increment by 2')}; ${ORDERS}`)
             await b.query(withSequence('increment by 2 start with 2'))
+            await using shop = open()
+            await shop.rebalance(tables)
+            const inserting = ORDERS_OF(await ownedBy(b))
             const query = pg.Client.prototype.query as (...args: unknown[]) => unknown
             let inserts = 0
             // Insert after the target's counter was read, and before its rows are.
@@ -169,37 +288,40 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
               this: pg.Client,
               ...args: [{ text?: string }]
             ) {
-              if (!(b.url.endsWith(`/${this.database}`) && args[0].text?.includes('as distance')))
+              if (!(b.url.endsWith(`/${this.database}`) && args[0].text?.includes('as taken')))
                 return query.apply(this, args)
               inserts++
-              return b.query(STAYING).then(() => query.apply(this, args))
+              return b.query(inserting).then(() => query.apply(this, args))
             } as never)
-            await using shop = open()
             await shop.rebalance(tables)
             expect(inserts).toBeGreaterThan(0)
-            await expectNewIds(shop, 40)
+            await expectDistinct(a, b)
           })
       })
 
-    test('equal counters are passed and reported, even if no row moves', async () => {
-      const table = tableOf(isPostgres ? 'serial' : 'int auto_increment')
-      await a.query(`${table}; ${STAYING}`)
-      await b.query(table)
-      await using shop = open()
-      await shop.rebalance(tables)
-      expect(Math.min(...(await order(shop)))).toBeGreaterThan(CUSTOMERS.length)
-      expect(overlaps()).toEqual([expect.stringContaining('orders.id')])
-    })
+    if (!isPostgres)
+      test.each([true, false])(
+        'equal auto_increment settings are refused (rows to move: %s)',
+        async (hasRows) => {
+          for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
+          if (hasRows) await a.query(ORDERS)
+          await using shop = open()
+          await expect(shop.rebalance(tables)).rejects.toThrow(/orders\.id.*its own auto_increment_offset/)
+          expect(await b.query('select * from orders')).toEqual([])
+        },
+      )
 
-    test('a counter that the user may not advance is reported, and the rows still move', async () => {
-      const table = tableOf(isPostgres ? 'int generated by default as identity' : 'int auto_increment')
+    test('a counter that the user may not change is refused before rows move', async () => {
+      const table = isPostgres
+        ? tableOf('serial')
+        : 'create table orders (id int auto_increment, customer int, primary key (id, customer))'
       await a.query(`${table}; ${ORDERS}`)
       await b.query(table)
       const url = new URL(b.url)
       const database = url.pathname.slice(1)
       url.username = 'limited'
       if (isPostgres)
-        await b.query(`create role limited login; grant all on orders to limited;
+        await b.query(`create role limited login; grant all on orders, orders_id_seq to limited;
           grant create on database ${database} to limited`)
       else {
         await server.administer("create user limited@'127.0.0.1'")
@@ -208,13 +330,14 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         )
       }
       await using shop = open(String(url))
-      await shop.rebalance(tables)
-      expect(overlaps()[0]).toMatch(isPostgres ? /select and update on the sequence/ : /ALTER command denied/)
-      expect(await b.query('select * from orders')).not.toEqual([])
+      await expect(shop.rebalance(tables)).rejects.toThrow(
+        isPostgres ? 'only the owner' : 'ALTER command denied',
+      )
+      expect(await b.query('select * from orders')).toEqual([])
     })
 
     if (!isPostgres)
-      test('a write through a connection that predates the offsets is reported', async () => {
+      test('a write through a connection that predates the offsets uses them', async () => {
         for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
         const setIncrement = (step: number) =>
           server.administer(`set global auto_increment_increment = ${step}`)
@@ -223,11 +346,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         await using reset = new AsyncDisposableStack()
         reset.defer(async () => void (await setIncrement(1)))
         await setIncrement(2)
-        await using later = open()
-        await order(later)
-        expect(overlaps()).toEqual([])
-        await order(earlier)
-        expect(overlaps()).toEqual([expect.stringContaining('applies only to new connections')])
+        for (const each of [a, b]) await each.query('delete from orders')
+        expect((await order(earlier)).filter((id) => id % 2 === 0)).toEqual([])
       })
 
     if (!isPostgres)
@@ -253,18 +373,16 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           await shop.rebalance(tables)
           await expectNewIds(shop, 60)
           await shop.rebalance(tables, { without: ['b'] })
-          expect(overlaps()).toEqual([])
+          await expectDistinct(a)
         })
 
-        test('a table that another transaction holds is reported, and its rows still move', async () => {
+        test('a table that another transaction holds is refused until it ends', async () => {
           await using shop = await openWithOffsets()
           await b.query('start transaction; select * from orders')
-          await shop.rebalance(tables)
+          await expect(shop.rebalance(tables)).rejects.toThrow(/alter table `orders`.*Lock wait timeout/)
           await b.query('commit')
-          expect(overlaps()).toEqual([
-            expect.stringMatching(/alter table `orders` auto_increment.*Lock wait timeout/),
-          ])
-          expect(await b.query('select * from orders')).not.toEqual([])
+          await shop.rebalance(tables)
+          await expectNewIds(shop, 60)
         })
       })
   })

@@ -124,10 +124,9 @@ describe.each(dialects)(
       expect(logged('shard-rows-moved').map(({ movedSlots }) => movedSlots)).toEqual([342, 0])
     })
 
-    test.each([
-      { key: 'id', moves: 1 },
-      { key: 'id, c', moves: 3 },
-    ])('ids that are generated meanwhile do not collide in the key ($key)', async ({ key, moves }) => {
+    test('ids that are generated between parts do not collide', async () => {
+      // Both shards are on one server, which has one `auto_increment_offset`.
+      const key = isPostgres ? 'id' : 'id, c'
       const { shop, hooks, logged, counts } = await setUp(
         `create table o (id ${isPostgres ? 'serial' : 'int auto_increment'}, c int, primary key (${key}))`,
         `insert into o (c) select n from ${numbers(ROWS)}`,
@@ -139,7 +138,7 @@ describe.each(dialects)(
       }
       await shop.rebalance({ o: 'c' }, EMPTY_A)
       expect(await counts()).toEqual([0, ROWS + inserted])
-      expect(logged('shard-rows-moved')).toHaveLength(moves)
+      expect(logged('shard-rows-moved')).toHaveLength(3)
     })
 
     test('the next part waits for a statement that the last one overlapped', async () => {

@@ -1,14 +1,12 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, type Mock, test, vi } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
 import { TcpDoor } from '../../support/servers/tcp-door.ts'
-import { tested } from '../../support/servers/tested-server.ts'
 import { type Database, dialects, newDure, type ShardServer, type Shop } from '../shard-servers.ts'
 
 const IDS = Array.from({ length: 20 }, (_, i) => i + 1)
 const SCHEMA = 'create table orders (customer int); create table products (price int)'
 const PRODUCTS = 'insert into products values (4)'
 const ORDERS = `insert into orders values ${IDS.map((id) => `(${id})`)}`
-const hasSequences = !tested.isMysql
 const tables = { products: null, orders: 'customer' }
 
 async function expectReachable(shop: Shop): Promise<void> {
@@ -184,34 +182,6 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await shop.rebalance(tables)
       await expect(shop.rebalance({ ...tables, orders: 'shelf' })).rejects.toThrow('name of its shard key')
     })
-
-    test.each(
-      isPostgres
-        ? ['serial', 'int generated always as identity']
-        : ['int auto_increment', ...(hasSequences ? ['int default nextval(ids)'] : [])],
-    )('inserts do not collide with moved rows whose id is %s', async (type) => {
-      await b.query(`${SCHEMA}; ${PRODUCTS}`)
-      if (hasSequences) await onBoth('create sequence ids')
-      await onBoth(`create table carts (id ${type} primary key, customer int);
-        insert into carts (customer) select customer from orders`)
-      await using shop = open()
-      await shop.rebalance({ ...tables, carts: 'customer' })
-      for (const id of IDS) await shop.on(id, `insert into carts (customer) values (${id})`)
-      expect(warnings()).toContain('shard-ids-overlap')
-    })
-
-    if (hasSequences)
-      test('a sequence keeps its own range when rows of a higher range arrive', async () => {
-        await b.query(`${SCHEMA}; ${PRODUCTS}; create sequence ids start with 100`)
-        await a.query('create sequence ids start with 1000000')
-        const next = isPostgres ? "nextval('ids')" : 'nextval(ids)'
-        await onBoth(`alter table orders add id int; update orders set id = ${next};
-        alter table orders alter id set default ${next}`)
-        await using shop = open()
-        await shop.rebalance(tables)
-        expect(Number((await b.query(`select ${next} as id`))[0]!.id)).toBeLessThan(200)
-        expect(warnings()).not.toContain('shard-ids-overlap')
-      })
 
     test('rows with cyclic foreign keys move in any order, unless one would lose its parent', async () => {
       await b.query(`${SCHEMA}; ${PRODUCTS}`)

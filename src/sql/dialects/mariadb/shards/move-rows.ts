@@ -14,7 +14,7 @@ import {
   verifyArrival,
 } from '../../../shards/verify-move.ts'
 import type { Flavor } from '../flavor.ts'
-import { advanceSequences } from './advance-sequences.ts'
+import { advanceSequences } from './generated-columns.ts'
 import { decodeJson } from './json-values.ts'
 import { pagesOf } from './moving-pages.ts'
 import {
@@ -249,5 +249,5 @@ export async function insertStagedRows(
   }
   verifyArrival(shard, digests ?? staged, before, await digestsOf(runSql, tables, moving.slots))
   for (const table of tables.filter(({ name }) => arrived.has(name)))
-    await advanceSequences(runSql, table, moving)
+    await advanceSequences(runSql, shard, table)
 }

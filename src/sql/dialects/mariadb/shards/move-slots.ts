@@ -5,10 +5,9 @@ import type { MoveContext } from '../../../shards/shard-dialect.ts'
 import { checkSameColumns, refuseRecovery, refuseUnowned } from '../../../shards/verify-move.ts'
 import { flavorOf, VERSION_SQL } from '../flavor.ts'
 import { PLAIN_ROWS, send } from '../replicas/statement.ts'
-import { passSourceIds } from './advance-sequences.ts'
 import { insertStagedRows, STRICT_MODE, stageAndDeleteRows } from './move-rows.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, type RunSql, readTables, readUniqueColumns } from './sharded-tables.ts'
+import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
 
 // The functions in this file change session settings, and leave transactions open when they fail. So callers must close
 // the connections afterwards.
@@ -45,15 +44,12 @@ export async function readStatements(runSql: RunSql): Promise<readonly RunningSt
   return rows.map(({ id, seconds }) => ({ id: id!, ageMs: 1_000 * Number(seconds) }))
 }
 
-/**
- * Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing, and returns
- * the columns of the target's unique keys that do not include the shard key.
- */
+/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
 export async function checkMove(
   leaving: Connection,
   arriving: Connection,
   moving: MoveContext,
-): Promise<readonly string[]> {
+): Promise<void> {
   const read = async (connection: Connection, shard: string) => {
     const runSql = await sqlRunner(connection)
     const tables = await readTables(runSql, moving.tables)
@@ -62,7 +58,6 @@ export async function checkMove(
   }
   const [here, there] = [await read(leaving, moving.from), await read(arriving, moving.to)]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
-  return readUniqueColumns(await sqlRunner(arriving), there)
 }
 
 /**
@@ -77,7 +72,6 @@ export async function moveSlots(
   const { slots, version } = moving
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
   const tables = await readTables(from, moving.tables)
-  await passSourceIds(from, to, tables, moving)
   // Turn off foreign key checks, because a cascading delete would remove rows that were not copied.
   await from('set session foreign_key_checks = 0')
   await lockState(from)

@@ -90,8 +90,11 @@ export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
 /** Whether the server interleaves its ids, but the session does not follow. `set global` leaves open sessions alone. */
-const MISSES_OFFSET = `@@global.auto_increment_increment > 1 and (@@auto_increment_increment, @@auto_increment_offset)
+export const MISSES_OFFSET = `@@global.auto_increment_increment > 1 and (@@auto_increment_increment, @@auto_increment_offset)
   <> (@@global.auto_increment_increment, @@global.auto_increment_offset)`
+
+export const ADOPT_OFFSET = `set session auto_increment_increment = @@global.auto_increment_increment,
+  auto_increment_offset = @@global.auto_increment_offset`
 
 /**
  * Builds a query that locks the hash slot, so that its rows cannot move to another shard until the transaction ends.

@@ -30,8 +30,8 @@ import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { delegateConnections, idlePool } from '../replicas/open-servers.ts'
 import { ReplicatedMariadb, type ReplicatedMariadbOptions } from '../replicas/replicated-mariadb.ts'
 import { PLAIN_ROWS, rowsOf } from '../replicas/statement.ts'
-import { useGenerated } from './advance-sequences.ts'
 import { countKeysIn, countNullKeys } from './count-keys.ts'
+import { useGenerated } from './generated-columns.ts'
 import { AGGREGATES, mariadbGrammar } from './grammar.ts'
 import { readSlots } from './lock-slot.ts'
 import { checkMove, moveSlots, readStatements, recoverMove, sqlRunner } from './move-slots.ts'
@@ -124,7 +124,9 @@ export class ShardedMariadb implements AsyncDisposable {
       ),
       check: (moving) => this.#onBoth(moving, checkMove),
       useGenerated: (shard, tables, use) =>
-        this.#onPrimary(shard, async (connection) => useGenerated(await sqlRunner(connection), tables, use)),
+        this.#onPrimary(shard, async (connection) =>
+          useGenerated(await sqlRunner(connection), shard, tables, use),
+        ),
       runningStatements: (shard) =>
         this.#onPrimary(shard, async (connection) => readStatements(await sqlRunner(connection))),
       move: (moving) =>
@@ -166,7 +168,6 @@ export class ShardedMariadb implements AsyncDisposable {
         follow,
         mark: () => markOf(this.#ids.get(slot)!),
         serversOf: this.#serversOf,
-        onMissedOffset: this.#reportMissedOffset,
       }
       pool = delegateConnections(
         Object.create(this.#pool),
@@ -295,12 +296,6 @@ export class ShardedMariadb implements AsyncDisposable {
       rows.map(({ name }) => String(name)),
     )
   }
-
-  readonly #reportMissedOffset = (shard: string): void =>
-    this.#router.warn(
-      'shard-ids-overlap',
-      `a connection to ${shard} does not have the server's auto_increment_increment and auto_increment_offset, so it may generate the ids of another shard. "set global" applies only to new connections: restart this process`,
-    )
 
   #onBoth<Result>(
     moving: MoveContext,

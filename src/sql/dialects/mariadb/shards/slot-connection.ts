@@ -29,8 +29,6 @@ export interface Slot {
   /** The value that identifies a transaction to the write checks. */
   readonly mark: () => string
   readonly serversOf: (shard: string) => MariadbServers
-  /** Reports a connection whose `auto_increment` settings differ from those of the shard's server. */
-  readonly onMissedOffset: (shard: string) => void
 }
 
 /**
@@ -230,7 +228,7 @@ export class SlotConnection extends CheckedOutConnection {
   }
 
   async #tryLock(): Promise<LockAttempt> {
-    const { slot, flavor, onMissedOffset } = this.#slot
+    const { slot, flavor } = this.#slot
     // If an identified connection were released, `kill query` would hit its next user instead of this wait.
     const lockSql = lockSlotSql(
       slot,
@@ -239,12 +237,7 @@ export class SlotConnection extends CheckedOutConnection {
       this.#identified === this.#held(),
       this.#slot.mark(),
     )
-    const found = await tryLockSlot(
-      (text) => this.#rowsOf(text),
-      lockSql,
-      flavor,
-      () => onMissedOffset(this.#route!.shard()),
-    )
+    const found = await tryLockSlot((text) => this.#rowsOf(text), lockSql, flavor)
     if (found === 'locked') return found
     await this.#held().run(own('rollback'))
     this.#drop(false)

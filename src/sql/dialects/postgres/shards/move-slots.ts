@@ -6,25 +6,22 @@ import {
   refuseRecovery,
   refuseUnowned,
 } from '../../../shards/verify-move.ts'
-import { advanceSequences, passSourceIds } from './advance-sequences.ts'
+import { advanceSequences } from './generated-columns.ts'
 import { insertStagedRows, literalOf, stage, stageAndDeleteRows, stagedDigests } from './move-rows.ts'
 import { applySettings, begin, FORMATS, type RunSql, sqlRunner } from './move-session.ts'
 import { readDeparture, writeDeparture } from './shard-schema.ts'
-import { checkMovable, readTables, readUniqueColumns, type ShardedTable } from './sharded-tables.ts'
+import { checkMovable, readTables, type ShardedTable } from './sharded-tables.ts'
 
 // These functions leave transactions open when they fail. The caller then closes both connections.
 
 const CLEAR_STAGED = 'delete from dure_shards.staged'
 
-/**
- * Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing, and returns
- * the columns of the target's unique keys that do not include the shard key.
- */
+/** Throws if the schemas of the two shards would keep rows from being copied exactly. It changes nothing. */
 export async function checkMove(
   leaving: PoolClient,
   arriving: PoolClient,
   moving: MoveContext,
-): Promise<readonly string[]> {
+): Promise<void> {
   const read = async (runSql: RunSql, shard: string) => {
     await begin(runSql)
     const tables = await readTables(runSql, shard, moving.tables)
@@ -37,7 +34,6 @@ export async function checkMove(
     await read(sqlRunner(arriving), moving.to),
   ]
   for (const [i, { name, shape }] of here.entries()) checkSameColumns(name, moving, shape, there[i]!.shape)
-  return readUniqueColumns(sqlRunner(arriving), there)
 }
 
 /**
@@ -51,7 +47,6 @@ export async function moveSlots(
 ): Promise<void> {
   const { slots, version } = moving
   const [from, to] = [sqlRunner(leaving), sqlRunner(arriving)]
-  await passSourceIds(from, to, moving)
   await lockState(from)
   const released = await from('delete from dure_shards.slot where slot = any($1) returning slot', [slots])
   if (released.length !== slots.length) refuseUnowned(moving)
@@ -137,7 +132,7 @@ async function advanceAll(
   tables: readonly ShardedTable[],
   moving: MoveContext,
 ): Promise<void> {
-  for (const table of tables) await advanceSequences(runSql, table, moving)
+  for (const table of tables) await advanceSequences(runSql, moving.to, table)
 }
 
 async function copyStaged(from: RunSql, to: RunSql, tables: readonly string[]): Promise<void> {

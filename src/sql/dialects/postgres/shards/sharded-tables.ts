@@ -141,23 +141,6 @@ export async function readForeignKeys(
   return rows.map((row) => ({ ...row, cascades: row.cascades === 't' }) as ForeignKey)
 }
 
-/** The columns, as `table.column`, of unique and exclusion constraints that do not include the shard key. */
-export async function readUniqueColumns(runSql: RunSql, tables: readonly ShardedTable[]): Promise<string[]> {
-  const columns: string[] = []
-  for (const { name, oid, key } of tables) {
-    // The number 0 stands for an expression, which may use any column.
-    const rows = await runSql(
-      `select distinct quote_ident(attname) as name from pg_index
-      join pg_attribute on attrelid = indrelid and (attnum = any(indkey) or 0 = any(indkey))
-      where ${rootOf('indrelid')}::oid = $1 and (indisunique or indisexclusion) and not exists (
-        select from pg_attribute k where k.attrelid = indrelid and quote_ident(k.attname) = $2 and k.attnum = any(indkey[0:indnkeyatts - 1]))`,
-      [oid, key],
-    )
-    columns.push(...rows.map((row) => `${name}.${row.name}`))
-  }
-  return columns
-}
-
 /** Throws if anything in the schema would cause a move between shards to hide, change, add or delete rows. */
 export async function checkMovable(
   runSql: RunSql,
