@@ -18,7 +18,7 @@ import {
   type LeaderlessOptions,
   type PrimaryOptions,
   type SplitOptions,
-  settingsFrom,
+  withStoredQuorums,
 } from '../blocks/keyspace/create-keyspace.ts'
 import type { IndexValue } from '../blocks/keyspace/indexes/index-value.ts'
 import { Keyspace } from '../blocks/keyspace/keyspace.ts'
@@ -178,7 +178,8 @@ export class Dure implements AsyncDisposable {
     call?: CallOptions,
   ): Promise<void> {
     checkCallOptions('dure.createKeyspace', call)
-    await createKeyspace(this.#context, name, settingsFrom(options), call)
+    const settings = await withStoredQuorums(this.#context.store, name, options, call)
+    await createKeyspace(this.#context, name, settings, call)
   }
 
   /** Deletes all keys of a keyspace of any kind, and keeps its settings and indexes. It is not atomic. */

@@ -27,7 +27,7 @@ const values = `${line('a', '{"id":9007199254740993}')}{"key":"b","encoding":"ba
 test.for([
   ['split', '--split ring --partitions 2', values],
   ['primary', '--copy primary', values],
-  ['quorum', '--copies 3', values],
+  ['quorum', '--copy quorum', values],
   ['counter', '--type counter', line('a', '-7') + line('b', '0') + line('c', '9007199254740991')],
   ['set', '--type set', line('a', '[]') + line('b', '["x"]') + line('c', '[1]')],
 ] as const)(

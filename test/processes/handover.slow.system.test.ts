@@ -19,7 +19,7 @@ const count = async (name: string) =>
   (await run(`list --limit 1000 --json --keyspace ${name}`)).stdout.match(/"key"/g)?.length
 
 const single = {
-  newest: '--copies 1',
+  newest: '--copy quorum --copies 1',
   siblings: '--copies 1 --conflicts siblings',
   alone: '--copy primary --copies 1',
 }

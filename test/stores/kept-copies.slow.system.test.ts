@@ -30,11 +30,11 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
     return { servers, keptOn, ...opened }
   }
 
-  test('is kept whole with keepSource, serves no read, survives a dump, and can be reopened', async () => {
+  test('is kept whole, serves no read, survives a dump, and can be reopened', async () => {
     const { servers, stores, query, keptOn, warnings } = await openOne()
     const { mails, settings } = stores.on('acme')
     await mails.add('before')
-    await stores.move(0, 'b', { keepSource: true })
+    await stores.move(0, 'b')
     await query('insert into orders default values')
     const { version } = await settings.put('plan', 'gold', LONG)
     await stores.rebalance()
@@ -64,7 +64,7 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
     expect(await keptOn()).toEqual([])
   })
 
-  test('is emptied by a role that may create no schema there', async () => {
+  test('cannot be kept by a role that may create no schema there, so the move is refused', async () => {
     const servers = await createServers(server.url, 'a', 'b')
     const [a, b] = [servers.a, servers.b].map((url) => Object.assign(new URL(url), { username: 'limited' }))
     const databaseOf = (url?: URL) => url!.pathname.slice(1)
@@ -72,17 +72,15 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
       server.url,
       `create role limited login; grant create on database ${[a, b].map(databaseOf)} to limited`,
     )
-    const { stores, migrate, warnings } = await openWatched({ a: `${a}`, b: `${b}` })
+    const { stores, migrate } = await openWatched({ a: `${a}`, b: `${b}` })
     await migrate(TABLES)
     await ask(server.url, `revoke create on database ${databaseOf(a)} from limited`)
-    await stores.move(0, 'b')
-    expect(warnings).toEqual([])
-    expect(await ask(servers.a, `select from pg_class where relname = 'orders'`)).toEqual([])
+    await expect(stores.move(0, 'b')).rejects.toThrow('grant it CREATE on the database')
   })
 
   test('stays kept if a move back is undone, and is replaced by one that succeeds', async () => {
     const { servers, stores, keptOn, query } = await openOne()
-    await stores.move(0, 'b', { keepSource: true })
+    await stores.move(0, 'b')
     for (const last of ['copying', 'verifying']) {
       const abort = new AbortController()
       const onProgress = ({ step, copiedBytes }: MoveProgress) =>
@@ -90,7 +88,7 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
       await expect(stores.move(0, 'a', { onProgress, signal: abort.signal })).rejects.toThrow('open on b')
       expect([await keptOn(), await ask(servers.a, 'table dure_0_kept.orders')]).toEqual([['a'], [{ id: 1 }]])
     }
-    await dure(servers, 'stores move 0 a --keep-source')
+    await dure(servers, 'stores move 0 a')
     expect(await stores.prune()).toEqual([{ store: 0, server: 'b' }])
     expect(await ask(servers.b, `select from pg_class where relname = 'orders'`)).toEqual([])
     expect([await homesOf(stores), await keptOn(), await query('table orders')]).toEqual([
@@ -100,30 +98,26 @@ describe.runIf(requirePostgres())('the source of a move', SLOW, () => {
     ])
   })
 
-  test('is kept while a standby is behind, and emptied once it has caught up', async () => {
+  test('is not pruned while a standby is behind, but once it has caught up', async () => {
     const { stores, keptOn, warnings } = await openOne()
     // To the primary, this is a standby that has disconnected.
     await ask(server.url, `select pg_create_physical_replication_slot('slow', true)`)
     onTestFinished(async () => void (await ask(server.url, `select pg_drop_replication_slot('slow')`)))
     await stores.move(0, 'b')
     expect([await stores.prune(), await keptOn()]).toEqual([[], ['a']])
-    expect(warnings).toEqual(
-      Array(2).fill(expect.stringMatching(/on a is kept: .* slot slow is .* behind b/)),
-    )
+    expect(warnings).toEqual([expect.stringMatching(/on a is kept: .* slot slow is .* behind b/)])
 
-    const moving = stores.move(0, 'a')
-    await expect.poll(keptOn, SLOW).toEqual(['b'])
+    const pruning = stores.prune()
     const advance = `select pg_replication_slot_advance('slow', pg_current_wal_lsn())`
     await expect.poll(() => ask(server.url, advance).then(keptOn), SLOW).toEqual([])
-    await moving
+    await pruning
   })
 
-  test('is kept if the role cannot see the standbys', async () => {
+  test('is pruned although the role cannot see the standbys', async () => {
     await ask(server.url, 'create role tenant login createdb')
-    const { stores, warnings } = await openOne(server.url.replace('app@', 'tenant@'))
+    const { stores } = await openOne(server.url.replace('app@', 'tenant@'))
     await connect(`${server.url}?replication=true`)
     await stores.move(0, 'b')
-    expect(warnings).toEqual([expect.stringContaining('grant it pg_read_all_stats')])
     expect(await stores.prune()).toEqual([{ store: 0, server: 'a' }])
   })
 })

@@ -65,11 +65,11 @@ describe.runIf(requirePostgres())('a server that is restored', SLOW, () => {
       create materialized view totals as select total()`)
     const dumps = await backUp(servers)
     await write('after the dump')
-    await stores.move(1, 'a', { keepSource: true })
+    await stores.move(1, 'a')
     // A move during a backup fails it, so nothing is pruned.
-    await expect(
-      backUp(servers, 'pg_dump() { npx dure stores move 0 b --keep-source; }'),
-    ).rejects.toMatchObject({ code: 1 })
+    await expect(backUp(servers, 'pg_dump() { npx dure stores move 0 b; }')).rejects.toMatchObject({
+      code: 1,
+    })
     await write('after the move')
 
     const mine = { a: servers.a, b: await createDatabase(server.url) }

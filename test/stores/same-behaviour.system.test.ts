@@ -74,7 +74,8 @@ describe.runIf(requirePostgres())('a store after its move', { timeout: 120_000 }
       '  the function dure_0_app.new_id uses public.gen_random_bytes, which b lacks: run create extension "pgcrypto" schema "public" there',
     ])
     await ask(servers.b, 'create extension pgcrypto; create table audit (id text)')
-    await stores.move(0, 'b')
+    await expect(stores.move(0, 'b')).rejects.toThrow('public.audit, whose contents stay on a')
+    await stores.move(0, 'b', { acceptDifferences: true })
     expect(warnings).toEqual([expect.stringContaining('public.audit, whose contents stay on a')])
   })
 
@@ -87,12 +88,12 @@ describe.runIf(requirePostgres())('a store after its move', { timeout: 120_000 }
       create table documents (id text default new_id())`)
     await expect(stores.move(0, 'b')).rejects.toThrow('salt uses public.gen_random_bytes')
     await migrate('drop table documents')
-    const { stdout, stderr } = await dure(servers, 'stores move 0 b --json')
+    const { stdout, stderr } = await dure(servers, 'stores move 0 b --accept-differences --json')
     expect(JSON.parse(stdout)).toMatchObject({ moved: true })
     expect(stderr).toContain('salt uses public.gen_random_bytes')
   })
 
-  test('may differ with its server, which is reported before the pause and by a dry run', async () => {
+  test('may differ with its server, which a dry run shows, and a move refuses unless that is accepted', async () => {
     await ask(
       server.url,
       `create database english template template0 locale 'C' locale_provider icu icu_locale 'en-US'`,
@@ -120,11 +121,23 @@ describe.runIf(requirePostgres())('a store after its move', { timeout: 120_000 }
     ]
     const { stderr } = await dure(servers, 'stores rebalance --without a --dry-run')
     for (const pattern of expected) expect(stderr).toMatch(pattern)
+    const refusal = await stores.move(0, 'b').catch((error) => error)
+    expect(refusal).toMatchObject({ code: 'unsupported', outcome: 'failed' })
+    for (const pattern of [...expected, /acceptDifferences/]) expect(refusal.message).toMatch(pattern)
     let beforePause: string[] = []
     await stores.move(0, 'b', {
+      acceptDifferences: true,
       onProgress: ({ step }) => step === 'sealing' && (beforePause = [...warnings]),
     })
     expect(beforePause).toEqual(expected.map((pattern) => expect.stringMatching(pattern)))
+  })
+
+  test('needs no acceptance for another timeout, which changes no result', async () => {
+    const servers = await createServers(server.url, 'a', 'b')
+    await ask(servers.b, `alter database ${new URL(servers.b).pathname.slice(1)} set lock_timeout = '1h'`)
+    const { stores, warnings } = await openWatched(servers)
+    await stores.move(0, 'b')
+    expect(warnings).toEqual([expect.stringContaining('lock_timeout')])
   })
 
   test("would lack a projection's schema, so a projection refuses a store", async () => {

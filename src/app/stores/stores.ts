@@ -28,6 +28,9 @@ import type { Store } from './store.ts'
 
 const SURVEY_MS = 2_000
 
+const moveNames = { acceptDifferences: 'boolean', onProgress: 'function', signal: 'object' } as const
+const notInMove = { keepSource: 'remove it, because every move keeps its source until prune' }
+
 export interface RebalanceOptions extends MoveOptions {
   /** Servers that are to hold no stores. */
   readonly without?: readonly string[] | undefined
@@ -143,17 +146,16 @@ export class Stores<Blocks> implements AsyncDisposable {
 
   /**
    * Moves a store, with your tables in it, while programs keep running. Returns the move, or undefined if the store is
-   * already there. It needs `pg_dump` and `psql` on the PATH.
+   * already there. The source keeps a sealed copy until `prune`. It needs `pg_dump` and `psql` on the PATH.
    *
    * Guarantee: nothing that was acknowledged is lost, and at most one copy accepts writes. The store pauses while it is
    * copied. If this process dies, the store may stay paused until `move` or `rebalance` is called again.
    *
-   * Errors: `unsupported`, before anything has changed, for what cannot move; `not-acquired` while another process moves the
-   * store; `timeout` if a transaction stays open; `unavailable`; `corrupt` if the copy differs; `aborted`.
+   * Errors: `unsupported`, before anything has changed, for what cannot move or would behave differently; `not-acquired`
+   * while another process moves the store; `timeout` if a transaction stays open; `unavailable`; `corrupt` if the copy differs; `aborted`.
    */
   async move(store: number, server: string, options: MoveOptions = {}): Promise<StoreMove | undefined> {
-    checkNames('the options of move', options, { keepSource: true, onProgress: 'function', signal: 'object' })
-    checkKeepSource(options)
+    checkNames('the options of move', options, moveNames, notInMove)
     this.#requireOpen()
     if (!Number.isInteger(store) || this.all[store] === undefined)
       refuseArgument(`the store is ${described(store)}`, `pass a number from 0 to ${this.all.length - 1}`)
@@ -168,13 +170,7 @@ export class Stores<Blocks> implements AsyncDisposable {
    * Errors: those of `move`. Earlier moves stay in effect.
    */
   async rebalance(options: RebalanceOptions = {}): Promise<StoreMove[]> {
-    checkNames('the options of rebalance', options, {
-      without: 'object',
-      keepSource: true,
-      onProgress: 'function',
-      signal: 'object',
-    })
-    checkKeepSource(options)
+    checkNames('the options of rebalance', options, { ...moveNames, without: 'object' }, notInMove)
     this.#requireOpen()
     const { without = [], ...moveOptions } = options
     if (!Array.isArray(without))
@@ -284,11 +280,6 @@ const copyMetrics = (survey: Survey, store: number): Metric[] => [
     survey.outdatedPlacesOf(store).length,
   ),
 ]
-
-function checkKeepSource({ keepSource = false }: MoveOptions): void {
-  if (typeof keepSource !== 'boolean')
-    refuseArgument(`keepSource is ${described(keepSource)}`, 'pass true or false')
-}
 
 function valuesOf<Value>(results: readonly PromiseSettledResult<Value>[]): Value[] {
   const failed = results.flatMap((result, store) =>

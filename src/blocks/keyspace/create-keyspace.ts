@@ -43,11 +43,11 @@ export interface LeaderlessOptions {
   readonly copy?: 'quorum'
   /** The number of replicas of each key (default 3). A smaller cluster uses all its nodes. */
   readonly copies?: number
-  /** The write quorum: how many replicas have a write on disk before it is acknowledged (default 2). */
+  /** The write quorum: how many replicas have a write on disk before it is acknowledged (default: a majority). */
   readonly write?: number
   /**
-   * The read quorum (default 2). If `write + read` exceeds `copies`, a read sees all writes acknowledged before it. With
-   * siblings, counters and sets it can miss writes that were made while replicas were unreachable (sloppy quorum).
+   * The read quorum (default: a majority). If `write + read` exceeds `copies`, a read sees all writes acknowledged before
+   * it. With siblings, counters and sets it can miss writes that were made while replicas were unreachable (sloppy quorum).
    */
   readonly read?: number
   /** How concurrent writes are resolved: the `newest` wins (the default), or all are kept as `siblings`. */
@@ -161,13 +161,9 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
     acknowledge: 'use write, or also set copy to primary',
     ...splitOnly,
   })
-  const {
-    copies = 3,
-    write = Math.min(2, copies),
-    read = Math.min(2, copies),
-    conflicts = 'newest',
-    type,
-  } = options
+  const { copies = 3, conflicts = 'newest', type } = options
+  const majority = Math.floor(copies / 2) + 1
+  const { write = majority, read = majority } = options
   if (type !== undefined && options.conflicts !== undefined) {
     refuseArgument(
       `type is ${described(type)}, and conflicts is ${described(options.conflicts)}`,
@@ -178,6 +174,26 @@ function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   const settings = { copy: 'quorum', copies, write, read, ...rule } as const
   checkSettings(settings)
   return settings
+}
+
+/** Takes the quorums that the options omit from the existing keyspace, so that only the given ones are compared. */
+export async function withStoredQuorums(
+  store: KeyValueStore,
+  name: string,
+  options: LeaderlessOptions | SplitOptions | PrimaryOptions,
+  call?: CallOptions,
+): Promise<AnyKeyspaceSettings> {
+  const settings = settingsFrom(options)
+  const { write, read } = options as LeaderlessOptions
+  if (settings.copy !== 'quorum' || store.guarantees.leaderless !== true) return settings
+  if (write !== undefined && read !== undefined) return settings
+  checkKeyspace(name)
+  // Any node may respond, so that a service can start during a network partition.
+  const keys = [settingsKey(name), removalKey(name)]
+  const [found, removal] = (await store.getMany?.(keys, { ...call, consistency: 'eventual' })) ?? []
+  const stored = found?.exists && !removal?.exists ? decodeSettings(found.value) : undefined
+  if (stored?.copies !== settings.copies) return settings
+  return { ...settings, write: write ?? stored.write, read: read ?? stored.read }
 }
 
 /**

@@ -11,8 +11,8 @@ export type Entry<Value> =
       readonly value: Value
       readonly version: Version
       /**
-       * All concurrently written values, in a keyspace that keeps siblings. `value` is one of them. The next put
-       * resolves the conflict.
+       * All concurrently written values, in a keyspace that keeps siblings. `value` is one of them. A put with this
+       * entry as `replaces` resolves the conflict.
        */
       readonly siblings?: readonly Value[]
       /**

@@ -401,16 +401,18 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
       const { key } = decodeKey(row.key)
       const { version } = row
       let value: Value
+      let siblings: Value[] | undefined
       try {
         const read = this.#decode(row.value)
         value = read instanceof Promise ? await read : read
+        if (row.siblings) siblings = await Array.fromAsync(row.siblings, (bytes) => this.#decode(bytes))
       } catch (cause) {
         const error = unreadableError(this.name, key, cause, this.#cursorAfter(key, row.key))
         if (onUnreadable === undefined) throw error
         await onUnreadable({ key, bytes: row.value, version, error })
         continue
       }
-      yield { key, value, version }
+      yield siblings === undefined ? { key, value, version } : { key, value, version, siblings }
     }
   }
 

@@ -6,6 +6,8 @@ export interface ListedEntry<Value> {
   readonly key: string
   readonly value: Value
   readonly version: Version
+  /** All values of the key, if it has siblings. `value` is one of them. */
+  readonly siblings?: readonly Value[]
 }
 
 export interface ListOptions extends Omit<RangeOptions, 'withExpiry'> {

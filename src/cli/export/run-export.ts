@@ -93,10 +93,6 @@ async function writeLines(
   const call = { timeoutMs, signal: context.shell.interrupted }
   const settings = store.guarantees.leaderless ? await settingsOf(store, keyspace, call) : undefined
   const isLeaderless = settings?.copy === 'quorum'
-  const hasSiblings = isLeaderless && settings.conflicts === 'siblings'
-  // `read` is the read quorum for fetching each key's siblings (concurrent values). Require all replicas, so that the
-  // siblings are as current as the range scan, which queries all nodes of a leaderless keyspace.
-  const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
   const isSnapshot =
     store.guarantees.commit !== 'key' &&
     !isLeaderless &&
@@ -109,8 +105,6 @@ async function writeLines(
         ...call,
         keyspace,
         consistency,
-        hasSiblings,
-        read,
       })) {
         const entries = separator === undefined ? found.filter(({ isLeased }) => !isLeased) : found
         await lines.appendFile(entries.map(entryLine).join(''))

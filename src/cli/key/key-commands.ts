@@ -16,6 +16,14 @@ import { otherThanJson } from '../output/other-than-json.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { timeToLive } from '../parse/time-to-live.ts'
 
+const REPLACES = 'in a keyspace with siblings, replace the values that dure get printed with this context'
+
+interface WriteFlags extends GlobalOptions {
+  readonly replaces?: string
+}
+
+const replacing = ({ replaces }: WriteFlags) => replaces !== undefined && { replaces: { context: replaces } }
+
 export function addKeyCommands(program: Command, context: CommandContext): void {
   withExamples(program.command('put <key> <value>'), [
     [`dure put city:seoul '{"population":9602000}'`, ''],
@@ -30,6 +38,7 @@ export function addKeyCommands(program: Command, context: CommandContext): void 
       'in a primary-replica keyspace, the number of nodes that must acknowledge the write',
       wholeNumber(1, 7),
     )
+    .option('--replaces <context>', REPLACES)
     .addOption(allowDuplicatesOption())
     .action((key, value, _own, command) => put(context, key, value, command.optsWithGlobals()))
 
@@ -48,6 +57,7 @@ export function addKeyCommands(program: Command, context: CommandContext): void 
 
   withExamples(program.command('delete <key>'), [['dure delete city:seoul', '']])
     .description('delete a key')
+    .option('--replaces <context>', REPLACES)
     .action((key, _own, command) => remove(context, key, command.optsWithGlobals()))
 
   withExamples(program.command('list [prefix]'), [
@@ -63,7 +73,7 @@ async function put(
   context: CommandContext,
   key: string,
   text: string,
-  options: GlobalOptions & {
+  options: WriteFlags & {
     readonly ttl?: number
     readonly acknowledge?: number
     readonly allowDuplicates?: boolean
@@ -81,6 +91,7 @@ async function put(
       signal,
       ...(ttlMs !== undefined && { ttlMs }),
       ...(acknowledge !== undefined && { acknowledge }),
+      ...replacing(options),
     })
   })
   if (options.json) return writeJson(context, { key, version })
@@ -97,11 +108,16 @@ async function get(context: CommandContext, key: string, options: GlobalOptions)
     store.get(stored, { timeoutMs, consistency, signal }),
   )
   if (!found.exists) return reportMissing(context, key, options)
-  const { value, version, siblings = [] } = found
+  const { value, version, siblings = [value] } = found
+  if (options.json) {
+    const fields = { key, exists: true, version, context: found.context }
+    return writeData(context, siblings.map((sibling) => jsonLine(fields, sibling)).join(''))
+  }
   for (const sibling of siblings.slice(1)) {
     say(context, `${context.styles.stderr('warn', 'sibling')}  ${printableShown(showValue(sibling))}`)
   }
-  if (options.json) return writeData(context, jsonLine({ key, exists: true, version }, value))
+  if (found.context !== undefined)
+    say(context, `${context.styles.stderr('quiet', 'context')}  ${found.context}`)
   // A pipe or a file gets the stored bytes unchanged.
   if (!context.shell.stdout.isTTY) return writeData(context, value)
   return writeData(context, `${printableShown(showValue(value))}\n`)
@@ -126,7 +142,11 @@ async function getMany(
     }
     const { version, siblings = [entry.value] } = entry
     for (const value of siblings) {
-      if (options.json) await writeData(context, jsonLine({ key: keys[i], exists: true, version }, value))
+      if (options.json)
+        await writeData(
+          context,
+          jsonLine({ key: keys[i], exists: true, version, context: entry.context }, value),
+        )
       else rows.push({ key: stored[i]!, value, version })
     }
   }
@@ -139,12 +159,12 @@ async function reportMissing(context: CommandContext, key: string, options: Glob
   say(context, `there is no key ${JSON.stringify(key)} in keyspace ${options.keyspace}`)
 }
 
-async function remove(context: CommandContext, key: string, options: GlobalOptions): Promise<void> {
+async function remove(context: CommandContext, key: string, options: WriteFlags): Promise<void> {
   const { keyspace, timeoutMs } = options
   const stored = encodeKey(keyspace, key)
   const signal = context.shell.interrupted
   const { existed } = await withStore(context, options, 'delete', (store) =>
-    store.delete(stored, { timeoutMs, signal }),
+    store.delete(stored, { timeoutMs, signal, ...replacing(options) }),
   )
   if (options.json) return writeJson(context, { key, existed })
   const { stderr } = context.styles
@@ -178,8 +198,8 @@ async function list(
     // Read one extra row to find out whether there are more.
     for await (const row of store.range(range, { limit: limit + 1, timeoutMs, consistency, signal })) {
       if (++count > limit) break
-      page.push(row)
-      if (page.length === PAGE_ROWS) await writePage()
+      for (const value of row.siblings ?? [row.value]) page.push({ ...row, value })
+      if (page.length >= PAGE_ROWS) await writePage()
     }
     await writePage()
   })

@@ -23,7 +23,7 @@ import {
   ttlMsOf,
   writeEntry,
 } from './keyspace-entries.ts'
-import { type Expiries, readExpiries } from './keyspace-expiries.ts'
+import { readExpiries } from './keyspace-expiries.ts'
 import { convertedOrKept, pairs } from './pair-entries.ts'
 
 const CONCURRENT_WRITES = 64
@@ -75,12 +75,18 @@ export async function copyAndVerify(
   if (!(await keyspaceExists(store, from, call)))
     refuseArgument(`the keyspace ${from} has no keys and no settings`, 'check its name')
   const [before, after] = [await settingsOf(store, from, call), await settingsOf(targetStore, to, call)]
-  const mayExpire = shapeOf(before) === 'value' && !options.dropTtls
-  const own = mayExpire ? await readExpiries(store, from, call) : undefined
+  const own = shapeOf(before) === 'value' ? await readExpiries(store, from, call) : undefined
   const other = await readExpiries(targetStore, to, call)
-  const holdsTtls = shapeOf(after) === 'value'
-  const deadlinesMs = holdsTtls && own ? own.deadlinesMs : NO_DEADLINES
-  const source = { store, name: from, shape: shapeOf(before), call, deadlinesMs }
+  const deadlinesMs = own === undefined || options.dropTtls ? NO_DEADLINES : own.deadlinesMs
+  if (shapeOf(after) !== 'value' && deadlinesMs?.size) {
+    refuseArgument(
+      `${from} has ${counted(deadlinesMs.size, 'key')} with a TTL, but the siblings, counters or sets of ${to} cannot expire`,
+      'copy into another kind of keyspace, or make the keys permanent with --drop-ttls. Nothing was written',
+    )
+  }
+  // A lease belongs to a running process, so nothing would ever remove a copy of its keys.
+  const skippedKeys = own?.leasedKeys ?? new Set<string>()
+  const source = { store, name: from, shape: shapeOf(before), call, deadlinesMs, skippedKeys }
   const target = {
     store: targetStore,
     name: to,
@@ -93,12 +99,8 @@ export async function copyAndVerify(
       ? 'the target store has no indexes'
       : `declare them for ${to}, which must be an ordinary keyspace for that`
   await checkIndexes(targetStore, to, { ...call, allowDuplicates: options.allowDuplicates })
-  const warnings = [
-    ...(own ? lostExpiries(own, { from, to, holdsTtls }) : []),
-    ...((await store.get(new IndexKeys(from).definitions, call)).exists
-      ? [`the indexes of ${from} are not copied: ${indexAdvice}`]
-      : []),
-  ]
+  const hasIndexes = (await store.get(new IndexKeys(from).definitions, call)).exists
+  const warnings = hasIndexes ? [`the indexes of ${from} are not copied: ${indexAdvice}`] : []
   const planned = await survey(source, target)
   if (!options.json) {
     const kind = after === undefined ? 'an ordinary keyspace' : describeSettings(after)
@@ -113,31 +115,18 @@ export async function copyAndVerify(
   }).finally(() => progress.abandon())
   await verify(source, target, planned)
   const { keys, checksum } = planned
-  if (options.json) return writeJson(context, { from, to, keys, written, expiring, checksum, warnings })
+  const leased = skippedKeys.size
+  if (options.json)
+    return writeJson(context, { from, to, keys, written, expiring, leased, checksum, warnings })
   const resumed = written < keys ? `, of which ${formatCount(keys - written)} were there already` : ''
   say(
     context,
     `${context.styles.stderr('good', 'done')}  ${to} has ${counted(keys, 'key')}${resumed}; count and checksum match`,
   )
   if (expiring > 0) say(context, `      ${counted(expiring, 'key')} kept the remaining TTL`)
+  if (leased > 0) say(context, `      left out ${counted(leased, 'key')} on a lease`)
   if (targetStore === store)
     say(context, `      when your programs use ${to}, remove the original: dure keyspace delete ${from}`)
-}
-
-/** Returns warnings about source keys that have a TTL or a lease, but whose copies in the target will never expire. */
-function lostExpiries(
-  found: Expiries,
-  { from, to, holdsTtls }: { readonly from: string; readonly to: string; readonly holdsTtls: boolean },
-): string[] {
-  const size = found.deadlinesMs?.size ?? 0
-  return [
-    ...(size > 0 && !holdsTtls
-      ? [
-          `${to} merges concurrent writes, and cannot hold TTLs: it keeps ${counted(size, 'key')} of ${from} that would expire`,
-        ]
-      : []),
-    ...(found.hasLeases ? [`leases are not copied: keys of ${from} on a lease are permanent in ${to}`] : []),
-  ]
 }
 
 /** The command that empties the target. With the flags of the source, it would delete the original keys instead. */

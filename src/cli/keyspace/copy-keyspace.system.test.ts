@@ -72,9 +72,32 @@ test('siblings and sets are kept, and what does not fit is named before any writ
   })
   expect((await copy('carts', 'tags')).stderr).toContain('"ada" has 2 siblings')
   expect(await read('tags', 'empty')).toBeUndefined()
-  await carts.put('ada', ['tea', 'milk', 7], call)
+  await carts.put('ada', ['tea', 'milk', 7], { ...call, replaces: await carts.get('ada', call) })
   expect((await copy('carts', 'tags')).stderr).toContain('tags has 2 keys; count and checksum match')
   expect((await copy('carts', 'carts-2')).stderr).toContain('carts-2 is not empty: its key "ada"')
+})
+
+test('the commands choose no kind, and show and replace siblings by their context', {
+  timeout: 60_000,
+}, async () => {
+  for (const flags of [[], ['--copies', '3']])
+    expect((await command(['keyspace', 'create', 'notes', ...flags])).stderr).toContain('--copy quorum')
+  await command(['keyspace', 'create', 'notes', '--conflicts', 'siblings'])
+  const inNotes = (...args: readonly string[]) => command([...args, '--keyspace', 'notes'])
+  const lines = async (...args: readonly string[]) =>
+    (await inNotes(...args, '--json')).stdout
+      .trim()
+      .split('\n')
+      .map((line) => JSON.parse(line))
+  await inNotes('put', 'a', '1')
+  expect((await inNotes('put', 'a', '2')).stderr).toContain('replaces')
+  const [{ context }] = await lines('get', 'a')
+  for (const value of ['2', '3']) await inNotes('put', 'a', value, '--replaces', context)
+  for (const args of [['get', 'a'], ['list']])
+    expect((await lines(...args)).map(({ value }) => value).sort()).toEqual([2, 3])
+  await inNotes('put', 'a', '4', '--replaces', (await lines('get', 'a'))[0].context)
+  await inNotes('delete', 'a', '--replaces', context)
+  expect(await lines('list')).toMatchObject([{ value: 4 }])
 })
 
 async function ttlsOf(keyspace: string): Promise<Record<string, number>> {
@@ -83,7 +106,7 @@ async function ttlsOf(keyspace: string): Promise<Record<string, number>> {
   return Object.fromEntries([...found.deadlinesMs!].map(([key, deadlineMs]) => [key, hours(deadlineMs)]))
 }
 
-test('TTLs are kept through every kind that has them, and their loss is named', {
+test('TTLs are kept through every kind that has them, no key becomes permanent without --drop-ttls, and leased keys are left out', {
   timeout: 60_000,
 }, async () => {
   await dure.createKeyspace('ttl-split', { split: 'ring', partitions: 2 }, call)
@@ -111,12 +134,16 @@ test('TTLs are kept through every kind that has them, and their loss is named', 
   }
   const line = '{"key":"a","encoding":"json","value":1,"ttl_ms":1000}'
   expect((await command(['import', '-', '--keyspace', 'ttl-siblings'], line)).stderr).toContain('--drop-ttls')
-  expect((await copy('ttl', 'ttl-siblings', '--json')).stderr).toContain('cannot hold TTLs: it keeps 3 keys')
+  expect((await copy('ttl', 'ttl-siblings')).stderr).toMatch(/has 3 keys with a TTL.*--drop-ttls/s)
+  expect(await read('ttl-siblings', 'permanent')).toBeUndefined()
   expect((await copy('ttl', 'ttl-none', '--drop-ttls')).code).toBe(0)
   expect(await ttlsOf('ttl-none')).toEqual({})
   await using lease = await dure.lease({ ttlMs: 60_000 })
   await keys.put('leased', 1, { ...call, lease })
-  expect((await copy('ttl', 'ttl-leased')).stderr).toContain('leases are not copied')
+  expect((await copy('ttl', 'ttl-leased')).stderr).toContain('left out 1 key on a lease')
+  const { stdout } = await copy('ttl', 'ttl-siblings', '--drop-ttls', '--json')
+  expect(JSON.parse(stdout)).toMatchObject({ keys: 4, leased: 1 })
+  for (const name of ['ttl-leased', 'ttl-siblings']) expect(await read(name, 'leased')).toBeUndefined()
 })
 
 test('keys that expire during the copy do not fail it, and expire in the target', {

@@ -16,7 +16,7 @@ export function addCopyKeyspaceCommand(keyspace: Command, context: CommandContex
     .command('copy <name> [new-name]')
     .description('copy a keyspace to a new name or into Cassandra, and verify the copy')
     .option('--to <url>', 'cassandra://host:port,.../keyspace?copies=3 (default: the same store)')
-    .option('--drop-ttls', 'make every key permanent')
+    .option('--drop-ttls', 'make the keys with a TTL permanent')
     .addOption(allowDuplicatesOption())
     .action((from: string, to: string = from, own, command) =>
       own.to === undefined

@@ -6,6 +6,7 @@ import {
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
+  withStoredQuorums,
 } from '../../blocks/keyspace/create-keyspace.ts'
 import { isSplitDone, splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -84,12 +85,12 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     .option('--copies <nodes>', 'number of replicas of each key (default: 3)', wholeNumber(1, 7))
     .option(
       '--write <nodes>',
-      'write quorum: replicas that must store a write before it is acknowledged (default: 2)',
+      'write quorum: replicas that must store a write before it is acknowledged (default: a majority)',
       wholeNumber(1, 7),
     )
     .option(
       '--read <nodes>',
-      'read quorum: replicas that must respond to a read (default: 2)',
+      'read quorum: replicas that must respond to a read (default: a majority)',
       wholeNumber(1, 7),
     )
     .addOption(
@@ -203,13 +204,19 @@ async function create(
   const { copy, split } = own
   const withPrimary = copy === 'primary' ? ({ ...own, copy } as PrimaryOptions) : undefined
   const given = withPrimary ?? (split === undefined ? leaderlessOptions(own) : splitOptions(own, split))
-  const settings = settingsFrom(given)
-  const { timeoutMs } = options
-  const weakened = await withOperatorStore(context, options, 'keyspace create', (store) =>
-    // Pass a silent monitor. It would otherwise warn about too few replicas, which this command reports itself below.
-    createKeyspace({ store, runtime: nodeTime, monitor: new Monitor(undefined) }, name, settings, {
-      timeoutMs,
-    }),
+  // Invalid options are reported without a connection.
+  settingsFrom(given)
+  const call = { timeoutMs: options.timeoutMs }
+  const { settings, weakened } = await withOperatorStore(
+    context,
+    options,
+    'keyspace create',
+    async (store) => {
+      const settings = await withStoredQuorums(store, name, given, call)
+      // Pass a silent monitor. It would otherwise warn about too few replicas, which this command reports itself below.
+      const silent = { store, runtime: nodeTime, monitor: new Monitor(undefined) }
+      return { settings, weakened: await createKeyspace(silent, name, settings, call) }
+    },
   )
   if (options.json) await writeJson(context, { name, ...settings, ...weakenedFields(weakened) })
   else
@@ -244,6 +251,12 @@ function leaderlessOptions({
   }
   if (other !== undefined)
     refuse(`--${other} was given without --split`, 'add --split ring, range, list or directory')
+  if ([copy, write, read, conflicts, type].every((flag) => flag === undefined)) {
+    refuse(
+      'the kind of keyspace is missing',
+      'add --copy quorum (leaderless, without transactions or strong reads), --copy primary or --split. An ordinary keyspace needs no command',
+    )
+  }
   return {
     ...(copies !== undefined && { copies }),
     ...(write !== undefined && { write }),

@@ -35,6 +35,8 @@ export interface Side {
    * memory does not grow with the keyspace.
    */
   readonly deadlinesMs: ReadonlyMap<string, number> | undefined
+  /** The keys that count as absent, by `characters(key)`. */
+  readonly skippedKeys?: ReadonlySet<string>
 }
 
 /**
@@ -48,17 +50,20 @@ export interface Entry {
   readonly deadlineMs?: number
 }
 
-function entryOf({ key, value, ttlMs }: StoredRow, prefix: Uint8Array): Entry {
+function entryOf({ key, value, siblings, ttlMs }: StoredRow, prefix: Uint8Array): Entry {
   const expiry = ttlMs !== undefined && { deadlineMs: performance.now() + ttlMs }
-  return { key: key.subarray(prefix.length), parts: [value], ...expiry }
+  return { key: key.subarray(prefix.length), parts: siblings?.toSorted(compareBytes) ?? [value], ...expiry }
 }
+
+const isSkipped = ({ skippedKeys }: Side, key: Uint8Array): boolean =>
+  skippedKeys !== undefined && skippedKeys.size > 0 && skippedKeys.has(characters(key))
 
 /** Reads one key of a keyspace, without its siblings. */
 export async function findEntry(side: Side, key: Uint8Array): Promise<Entry | undefined> {
   const { store, name, call, deadlinesMs } = side
   const prefix = keyspacePrefix(name)
   const from = concatBytes([prefix, key])
-  if (from.length > limits.keyBytesMax) return undefined
+  if (from.length > limits.keyBytesMax || isSkipped(side, key)) return undefined
   if (deadlinesMs !== undefined) {
     const stored = await store.get(from, call)
     return stored.exists ? { key, parts: [stored.value] } : undefined
@@ -74,7 +79,7 @@ export async function findEntry(side: Side, key: Uint8Array): Promise<Entry | un
  * read, so that no snapshot expires.
  */
 export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {
-  const { store, name, shape, call, deadlinesMs } = side
+  const { store, name, call, deadlinesMs } = side
   const [prefix, to] = [keyspacePrefix(name), keyspaceEnd(name)]
   if (store.guarantees.commit === 'key') {
     // Such an engine reads no snapshot, and on Cassandra each new read queries every bucket.
@@ -84,13 +89,7 @@ export async function* entriesOf(side: Side): AsyncGenerator<Entry, undefined> {
   }
   for (let from = prefix; ;) {
     const rows = await Array.fromAsync(store.range({ from, to }, { ...call, limit: PAGE_KEYS }))
-    const read = async ({ key, value }: StoredRow): Promise<Entry> => {
-      // A range read returns only the first of a key's siblings (concurrent values), so `get` fetches them all.
-      const found = shape === 'siblings' ? await store.get(key, call) : undefined
-      const values = (found?.exists && found.siblings) || [value]
-      return { key: key.subarray(prefix.length), parts: values.toSorted(compareBytes) }
-    }
-    yield* await Promise.all(rows.map(read))
+    yield* rows.map((row) => entryOf(row, prefix)).filter(({ key }) => !isSkipped(side, key))
     if (rows.length < PAGE_KEYS) return
     from = concatBytes([rows.at(-1)!.key, Uint8Array.of(0)])
   }
@@ -105,7 +104,7 @@ export function convert(entry: Entry, { name, shape }: Side): Entry | string {
     const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0)
     return sizeBytes > SIBLING_BYTES_MAX ? 'has a value that is too large for siblings' : { key, parts }
   }
-  if (parts.length > 1) return `has ${parts.length} siblings, which a put of one value resolves`
+  if (parts.length > 1) return `has ${parts.length} siblings, which a put with replaces resolves`
   if (shape === 'value') return entry
   const value = parseJson(parts[0]!)
   if (shape === 'counter')
@@ -175,6 +174,6 @@ export async function writeEntry(
   }
   // Give all puts the same causal context, so that none supersedes another and the store keeps their values as
   // siblings.
-  const replaces = entry.parts.length > 1 ? { replaces: await store.get(key, call) } : {}
+  const replaces = shape === 'siblings' ? { replaces: await store.get(key, call) } : {}
   for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces, ttlMs })
 }

@@ -11,7 +11,8 @@ export interface Expiries {
    * store with `scanUnordered`, which may have more keys than fit in memory: its entries carry their deadlines.
    */
   readonly deadlinesMs: ReadonlyMap<string, number> | undefined
-  readonly hasLeases: boolean
+  /** The keys that are attached to a lease, also by `characters(key)`. */
+  readonly leasedKeys: ReadonlySet<string>
 }
 
 /** Reads the TTLs of a keyspace. */
@@ -20,15 +21,15 @@ export async function readExpiries(
   keyspace: string,
   call: CallOptions,
 ): Promise<Expiries> {
-  if (hasUnorderedScans(store)) return { deadlinesMs: undefined, hasLeases: false }
+  if (hasUnorderedScans(store)) return { deadlinesMs: undefined, leasedKeys: new Set() }
   const prefix = keyspacePrefix(keyspace)
   const rows = store.range(prefixRange(prefix), { ...call, valueBytesMax: 0, withExpiry: true })
   const deadlinesMs = new Map<string, number>()
-  let hasLeases = false
+  const leasedKeys = new Set<string>()
   for await (const { key, ttlMs, isLeased = false } of rows) {
-    hasLeases ||= isLeased
+    if (isLeased) leasedKeys.add(characters(key.subarray(prefix.length)))
     if (ttlMs !== undefined)
       deadlinesMs.set(characters(key.subarray(prefix.length)), performance.now() + ttlMs)
   }
-  return { deadlinesMs, hasLeases }
+  return { deadlinesMs, leasedKeys }
 }

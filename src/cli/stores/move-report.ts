@@ -18,15 +18,15 @@ const ROUTINE_WARNINGS: ReadonlySet<string> = new Set(['store-move-differs', 'st
 export class MoveReport implements Disposable {
   readonly #context: CommandContext
   readonly #isJson: boolean
-  readonly #keepSource: boolean | undefined
+  readonly #acceptDifferences: boolean | undefined
   readonly #progress: Progress
   readonly #differences = new Set<string>()
 
   constructor(
     context: CommandContext,
-    { json, keepSource }: GlobalOptions & Pick<MoveOptions, 'keepSource'>,
+    { json, acceptDifferences }: GlobalOptions & Pick<MoveOptions, 'acceptDifferences'>,
   ) {
-    this.#keepSource = keepSource
+    this.#acceptDifferences = acceptDifferences
     this.#context = context
     this.#isJson = json === true
     this.#progress = new Progress(context.shell.stderr)
@@ -43,8 +43,11 @@ export class MoveReport implements Disposable {
   }
 
   /** A difference between two servers concerns each store that moves between them, and is printed once. */
-  differs(difference: string): void {
-    if (!this.#differences.has(difference)) this.line('warn', 'warning', difference)
+  differs(difference: string, { needsAcceptance = false } = {}): void {
+    if (this.#differences.has(difference)) return
+    if (needsAcceptance && !this.#acceptDifferences)
+      this.line('bad', 'refused', `without --accept-differences: ${difference}`)
+    else this.line('warn', 'warning', difference)
     this.#differences.add(difference)
   }
 
@@ -58,7 +61,7 @@ export class MoveReport implements Disposable {
       this.#progress.update(line, { isNewStep: step !== shownStep })
       shownStep = step
     }
-    return { keepSource: this.#keepSource, onProgress, signal: this.#context.shell.interrupted }
+    return { acceptDifferences: this.#acceptDifferences, onProgress, signal: this.#context.shell.interrupted }
   }
 
   async moved(move: StoreMove): Promise<void> {
@@ -66,12 +69,11 @@ export class MoveReport implements Disposable {
     const { store, from, to, rows, copiedBytes, pausedMs } = move
     const details = `${counted(rows, 'row')}, ${formatBytes(copiedBytes)}, paused for ${formatDuration(pausedMs)}`
     this.line('good', 'moved', `store ${store} from ${from} to ${to}: ${details}`)
-    if (this.#keepSource)
-      this.line(
-        'quiet',
-        'kept',
-        `its sealed copy on ${from}: run dure stores prune after the next backup of ${to}`,
-      )
+    this.line(
+      'quiet',
+      'kept',
+      `its sealed copy on ${from}: run dure stores prune after the next backup of ${to}`,
+    )
   }
 
   async unchanged(store: number, server: string): Promise<void> {

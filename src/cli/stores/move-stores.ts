@@ -18,7 +18,7 @@ import { type StoreServers, serversOf } from './servers.ts'
 const CHECK_MS = 30_000
 
 interface MoveFlags extends GlobalOptions {
-  readonly keepSource?: boolean
+  readonly acceptDifferences?: boolean
 }
 
 interface RebalanceOptions extends MoveFlags {
@@ -91,9 +91,14 @@ async function previewMove(
     return { host, query: host.runner(CHECK_MS) }
   }
   try {
-    const { obstacles, warnings } = await checkMove(sideOf(from), sideOf(to), schemasOf(schema, store))
+    const { obstacles, differences, warnings } = await checkMove(
+      sideOf(from),
+      sideOf(to),
+      schemasOf(schema, store),
+    )
     for (const text of [...obstacles, ...(await obstaclesOfOldCopy(survey, store, to))])
       report.line('bad', 'refused', `store ${store} to ${to}: ${text}`)
+    for (const text of differences) report.differs(text, { needsAcceptance: true })
     for (const text of warnings) report.differs(text)
   } catch (error) {
     report.line('warn', 'warning', `the move of store ${store} could not be checked: ${messageOf(error)}`)

@@ -3,14 +3,14 @@ import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
 import { storeNumber } from '../parse/arguments.ts'
 
-const KEEP_SOURCE = 'keep the sealed source until dure stores prune'
+const ACCEPT = 'move although the servers differ in ways that can change results, such as the time zone'
 
 /** The actions are imported lazily, because they load the PostgreSQL engine. */
 export function addStoresCommands(program: Command, context: CommandContext): void {
   const stores = withExamples(program.command('stores'), [
     ['export DURE_POSTGRES_SERVERS="a=postgres://app@one/shop b=postgres://app@two/shop"', ''],
     ['dure stores status', 'which server has which stores'],
-    ['dure stores rebalance --keep-source', 'after adding a server'],
+    ['dure stores rebalance', 'after adding a server'],
     ['dure stores prune', 'after the next backup'],
     ['dure queue list --store 3', 'any other command, on one store'],
   ]).description('show and move the stores of openStores, on several PostgreSQL servers')
@@ -31,7 +31,7 @@ export function addStoresCommands(program: Command, context: CommandContext): vo
     .description('move a store to another server, while programs keep running')
     .argument('<store>', 'the number of the store', storeNumber)
     .argument('<server>', 'the name of its new server')
-    .option('--keep-source', KEEP_SOURCE)
+    .option('--accept-differences', ACCEPT)
     .action(async (store: number, server: string, _own, command: Command) => {
       const { moveStore } = await import('./move-stores.ts')
       await moveStore(context, store, server, command.optsWithGlobals())
@@ -48,7 +48,7 @@ export function addStoresCommands(program: Command, context: CommandContext): vo
       'servers that are to hold no stores',
       (text, earlier: readonly string[] = []) => [...earlier, ...text.split(',')],
     )
-    .option('--keep-source', KEEP_SOURCE)
+    .option('--accept-differences', ACCEPT)
     .option('--dry-run', 'list the moves and their warnings, and change nothing')
     .action(async (_own, command: Command) => {
       const { rebalanceStores } = await import('./move-stores.ts')

@@ -276,8 +276,8 @@ export interface WriteOptions extends SessionOptions {
   readonly acknowledge?: number | undefined
   /**
    * Resolves siblings (concurrently written values) in a keyspace that keeps them. Pass the result of a `get` of this
-   * key: the write replaces the values which that read returned, and any others remain as siblings. By default the
-   * write replaces all values that the node knows of.
+   * key: the write replaces the values which that read returned, and any others remain as siblings. Without it, a
+   * put is refused if the key has another value, and a delete removes all values that a read returns.
    */
   readonly replaces?: { readonly context?: string }
 }
@@ -357,6 +357,8 @@ export interface StoredRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly version: Version
+  /** All values of the key, if concurrent writes left more than one. `value` is one of them. */
+  readonly siblings?: readonly Uint8Array[] | undefined
   /** With the range option `withExpiry`: the remaining TTL, at least 1, if the row has one. */
   readonly ttlMs?: number | undefined
   /** With the range option `withExpiry`: true if the row is attached to a lease. */

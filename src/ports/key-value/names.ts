@@ -41,7 +41,7 @@ export const writeNames: Names<WriteOptions> = {
   ifVersion: IF_VERSION,
   idempotencyKey: true,
   acknowledge: true,
-  replaces: 'omit it to replace all siblings',
+  replaces: 'pass the entry that get returned, or omit it for a new key',
   ...sessionNames,
 }
 export const putNames: Names<PutOptions> = { ...expiry, ...writeNames }

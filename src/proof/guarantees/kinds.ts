@@ -68,7 +68,7 @@ export const kinds: readonly KeyspaceKind[] = [
     name: 'siblings',
     options: '--conflicts siblings',
     settings: { ...quorum(2, 2).settings, conflicts: 'siblings' },
-    holds: ['agreement', 'carts'],
+    holds: ['carts'],
     breaks: ['current-carts'],
   },
   { ...merging('set'), holds: ['carts'], breaks: ['current-carts'] },

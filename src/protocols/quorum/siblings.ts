@@ -32,8 +32,17 @@ export class Siblings extends Replica {
     super(TYPE, actor, state)
   }
 
-  /** Replaces all values that this replica has seen. */
+  /**
+   * A write without a causal context. A deletion replaces all values that this replica has seen. A put throws
+   * `unsupported` if it would replace another value, which its writer may not have read. An equal value is that of an earlier attempt.
+   */
   set(value: Element | null): void {
+    if (value !== null && this.#values.some((held) => held.value !== null && held.value !== value)) {
+      throw new DureError(
+        'unsupported',
+        'the key has a value, and this put to a keyspace with siblings does not say what it replaces: get the key, and pass that entry as `replaces` (with dure put or over HTTP, its context)',
+      )
+    }
     this.put([], value, this.#values)
   }
 
@@ -77,7 +86,7 @@ function seenIn(context: string): SeenState {
   if (dots.length > DOTS_MAX) {
     throw new DureError(
       'invalid',
-      `\`replaces\` names ${dots.length} siblings, and the limit is ${DOTS_MAX}: pass the entry that get returned, or put without it`,
+      `\`replaces\` names ${dots.length} siblings, and the limit is ${DOTS_MAX}: pass the entry that get returned`,
     )
   }
   for (const dot of dots) {

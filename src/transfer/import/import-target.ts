@@ -111,8 +111,7 @@ const siblingsTarget = (store: KeyValueStore): ImportTarget => ({
   commitsOneKey: true,
   check: refuseTtl,
   write: async (batch, options) => {
-    const { operation, siblings } = batch[0]!
-    if (siblings === undefined) return plainTarget(store).write(batch, options)
+    const { operation, siblings = [] } = batch[0]!
     const { key, value, ttlMs } = operation
     // Use this one read as the causal context of every put below. No put then supersedes another, so the store keeps
     // all their values as siblings (concurrent values).

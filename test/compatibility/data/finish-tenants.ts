@@ -93,10 +93,10 @@ async function removeKeptCopies(stores: Tenants, url: string): Promise<void> {
   const keptOn = async () =>
     (await stores.status()).stores.map(({ keptCopies }) => keptCopies?.map(({ server }) => server))
   // The release has stored `keepSource` with the interrupted move of store 1.
-  expect(await keptOn()).toEqual([undefined, ['b'], ['a'], ['b']])
+  expect(await keptOn()).toEqual([['b'], ['b'], ['a'], ['b']])
   await expect(run(databaseUrl(url, 'a'), 'delete from dure_2_kept.orders')).rejects.toThrow(/sealed|moved/)
   expect(await stores.move(2, 'a')).toMatchObject({ from: 'b', to: 'a' })
-  expect(await stores.prune()).toEqual([1, 3].map((store) => ({ store, server: 'b' })))
+  expect(await stores.prune()).toEqual([0, 1, 2, 3].map((store) => ({ store, server: 'b' })))
   expect(await keptOn()).toEqual(TENANTS.map(() => undefined))
 }
 

@@ -27,14 +27,16 @@ export async function writeTenants(stores: Tenants, kill: () => void, keepSource
     for (let i = 0; i < 2; i++) await placeOrder(stores, tenant)
   }
   assert.equal((await stores.move(0, 'b'))?.from, 'a')
+  // This runs on earlier releases, which needed the option.
+  const kept: object = keepSource ? { keepSource } : {}
   if (keepSource) {
-    assert.equal((await stores.move(2, 'b', { keepSource }))?.from, 'a')
-    assert.equal((await stores.move(3, 'a', { keepSource }))?.from, 'b')
+    assert.equal((await stores.move(2, 'b', kept))?.from, 'a')
+    assert.equal((await stores.move(3, 'a', kept))?.from, 'b')
   }
   await stores.each(({ invoices }) => hang((handler) => invoices.work(handler, { concurrency: 1 })))
   for (const tenant of TENANTS) await placeOrder(stores, tenant)
   await stores.move(1, 'a', {
-    ...(keepSource && { keepSource }),
+    ...kept,
     onProgress: ({ step }) => step === 'opening' && kill(),
   })
   assert.fail('store 1 did not move')

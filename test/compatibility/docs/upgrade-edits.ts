@@ -13,6 +13,12 @@ const addCallerOf = {
 export const upgradeEdits: readonly UpgradeEdit[] = [
   { ...addCallerOf, module: 'docs/guides/services.md' },
   {
+    step: 'A move keeps its source until `prune`.',
+    module: 'docs/reference/open-stores.md',
+    from: ', keepSource: true',
+    to: '',
+  },
+  {
     ...addCallerOf,
     module: 'docs/guides/services.md',
     from: '{ rerunAfterCrash: true }',

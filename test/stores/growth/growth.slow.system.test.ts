@@ -22,7 +22,7 @@ test('the sequence of CI has the main faults', () => {
     { fault: { kind: 'kill movers', at: ['cleaning'] } },
     { fault: { kind: 'kill server', at: 'copying', side: 'target' } },
     { fault: expect.objectContaining({ kind: 'migration' }) },
-    { fault: LAGGING_TARGET, keepSource: false },
+    { fault: LAGGING_TARGET },
     { kind: 'prune' },
     { kind: 'outage' },
     { kind: 'restore', side: 'source', connectsFirst: true },
@@ -59,7 +59,7 @@ describe.runIf(requirePostgres())('stores under jobs, events and sagas', { timeo
     ['omits the seal', { kind: 'stall', at: 'verifying' }],
   ] as const)('fail the audit with a mutant that %s', async ([mutant, fault]) => {
     expect(movesOf(LONG_SEEDS).map((move) => move.fault)).toContainEqual(fault)
-    const step = { kind: 'move', store: 0, distance: 1, keepSource: false, fault } as const
+    const step = { kind: 'move', store: 0, distance: 1, acceptDifferences: false, fault } as const
     const runner = await SequenceRunner.start(servers, mutant)
     await expect(runner.run(step)).rejects.toThrow(MISSING_ORDERS)
   })

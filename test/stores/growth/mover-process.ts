@@ -5,7 +5,7 @@ import { registerHooks } from 'node:module'
 import type { MoveProgress } from '../../../src/engines/postgres/stores/move-store.ts'
 import type { Urls } from './order-stores.ts'
 
-export type MoveCommand = { readonly keepSource: boolean } & (
+export type MoveCommand = { readonly acceptDifferences: boolean } & (
   | { readonly store: number; readonly to: string }
   | { readonly without: readonly string[] }
 )
@@ -26,7 +26,11 @@ const MUTANTS = {
     ['move-store.ts', /compareChecksums\(await original,/, '(await original, 0, '],
   ],
   'empties the source at once': [
-    ['old-copies.ts', /(?<=reason = )await emptyIfSafe\([^)]*\)/, 'await store.empty(left)'],
+    [
+      'old-copies.ts',
+      /(?<=if \()copy === undefined \|\| /,
+      `place.state === 'left' || copy === undefined || `,
+    ],
   ],
 } as const
 
@@ -58,4 +62,5 @@ function onProgress(progress: MoveProgress): void {
 const { openOrderStores } = await import('./order-stores.ts')
 await using stores = await openOrderStores(servers)
 if ('without' in command) await stores.rebalance({ ...command, onProgress })
-else await stores.move(command.store, command.to, { keepSource: command.keepSource, onProgress })
+else
+  await stores.move(command.store, command.to, { acceptDifferences: command.acceptDifferences, onProgress })

@@ -32,7 +32,7 @@ export class Operator {
       'without' in command
         ? ['rebalance', ...command.without.map((server) => `--without ${server}`)]
         : ['move', command.store, command.to]
-    return this.run(`stores ${words.join(' ')}${command.keepSource ? ' --keep-source' : ''}`)
+    return this.run(`stores ${words.join(' ')}${command.acceptDifferences ? ' --accept-differences' : ''}`)
   }
 
   async dump(): Promise<void> {
@@ -52,7 +52,7 @@ export class Operator {
     if (reopened.length > 0) stores = await this.status()
     const problems = stores.flatMap(({ problem, notice }) => [problem, notice]).join()
     // It fails after it has sealed an outdated copy.
-    if (/rebalance|is moving/.test(problems)) await this.attempt('stores rebalance --keep-source')
+    if (/rebalance|is moving/.test(problems)) await this.attempt('stores rebalance')
     if (/stores prune|run on/.test(problems)) await this.#removeOutdatedCopies()
     return reopened
   }

@@ -10,7 +10,6 @@ import { dure } from '../run-command.ts'
 
 const SLOW = { timeout: 120_000 }
 const DIVERGED = 'may have rows that the open store lacks'
-const KEEP = { keepSource: true }
 
 const nameOf = (url: string) => new URL(url).pathname.slice(1)
 
@@ -54,7 +53,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('has its successor sealed by the first process that reaches both, also for an idle process', async () => {
     const { servers, stores, query, warnings } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
     await reopenAlone(servers, 'a')
     // A process of 0.7.0 marks the copy without sealing it.
@@ -78,7 +77,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('is found by a process whose database no longer accepts connections', async () => {
     const { servers, stores } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await stores.close()
     const { query } = await openWatched(servers)
     await reopenAlone(servers, 'a')
@@ -90,7 +89,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('has one writable copy if two servers have issued the same generation', async () => {
     const { servers, stores } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await stores.close()
     await reopenAlone(servers, 'a')
     const [place] = await ask(servers.a, 'select generation from dure_stores.place')
@@ -102,7 +101,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test.runIf(isLong)('reports a seal that fails, and repeats it', async () => {
     const { servers, stores } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await stores.close()
     await reopenAlone(servers, 'a')
     const holder = await connect(servers.b)
@@ -115,9 +114,9 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test.for(['0.8.0', '0.7.0'])('loses no later copy that a mover of %s has kept', async (release) => {
     const { servers, stores, query } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
-    await stores.move(0, 'c', KEEP)
+    await stores.move(0, 'c')
     await stores.close()
     if (release === '0.7.0') await forgetSeals(servers.a, servers.b, servers.c)
     await reopenAlone(servers, 'a')
@@ -136,8 +135,8 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('lets prune remove the copies from which it descends', async () => {
     const { servers, stores } = await openOne()
-    await stores.move(0, 'b', KEEP)
-    await stores.move(0, 'c', KEEP)
+    await stores.move(0, 'b')
+    await stores.move(0, 'c')
     await stores.close()
     await reopenAlone(servers, 'b')
     const { stdout } = await dure({ a: servers.a, b: servers.b }, 'stores prune --yes --json')
@@ -146,15 +145,15 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('is not assumed for the copies of 0.7.0, which prune removes', async () => {
     const { servers, stores } = await openOne()
-    await stores.move(0, 'b', KEEP)
-    await stores.move(0, 'c', KEEP)
+    await stores.move(0, 'b')
+    await stores.move(0, 'c')
     await forgetSeals(servers.a, servers.b, servers.c)
     expect((await stores.prune()).map(({ server }) => server)).toEqual(['b', 'a'])
   })
 
   test('keeps the source of a later move that was left unfinished', async () => {
     const { servers, stores, query } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
     // The dump has what a mover leaves that dies at this step.
     let dump = ''
@@ -173,7 +172,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
   test('from a dump reports the missing writes, and its newer copy is kept even if that is restored too', async () => {
     const { servers, stores, query } = await openOne()
     const a = await restoredFrom(servers.a)
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
     await stores.close()
     const restored = { a, b: await restoredFrom(servers.b) }
@@ -184,7 +183,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('outranks its successor even if it was open and unmarked, and prune keeps that successor', async () => {
     const { servers, stores, query } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
     await stores.close()
     await reopenAlone(servers, 'a')
@@ -205,7 +204,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
 
   test('keeps a successor that was restored without its comments', async () => {
     const { servers, stores, query } = await openOne()
-    await stores.move(0, 'b', KEEP)
+    await stores.move(0, 'b')
     await query('insert into orders values (1)')
     await stores.close()
     const b = await restoredFrom(servers.b, '--no-comments')
@@ -242,7 +241,7 @@ describe.runIf(requirePostgres())('a store that is reopened', SLOW, () => {
     'is not assumed if the target of a move of %s was restored without comments',
     async (release) => {
       const { servers, stores } = await openOne()
-      await stores.move(0, 'b', KEEP)
+      await stores.move(0, 'b')
       await stores.close()
       if (release === '0.7.0') await forgetSeals(servers.a)
       const restored = { ...servers, b: await restoredFrom(servers.b, '--no-comments') }

@@ -78,18 +78,18 @@ export class SequenceRunner {
     await audit.checkOrders(this.#stores)
   }
 
-  async #rebalance({ fault, keepSource }: MoveStep, without: readonly string[]): Promise<void> {
-    await moveUnder(fault, this.#deployment, { without, keepSource })
+  async #rebalance({ fault, acceptDifferences }: MoveStep, without: readonly string[]): Promise<void> {
+    await moveUnder(fault, this.#deployment, { without, acceptDifferences })
     await this.#audit()
     expect(without.filter((name) => this.#countOn(name) > 0)).toEqual([])
     const counts = SERVERS.filter((name) => !without.includes(name)).map((name) => this.#countOn(name))
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(1)
   }
 
-  async #move({ store, distance, keepSource, fault }: MoveStep & { kind: 'move' }): Promise<void> {
+  async #move({ store, distance, acceptDifferences, fault }: MoveStep & { kind: 'move' }): Promise<void> {
     const [source, target] = [this.#serverAt(store, 0), this.#serverAt(store, distance)]
     this.#latestMove = { source, target }
-    await moveUnder(fault, this.#deployment, { store, to: target, keepSource })
+    await moveUnder(fault, this.#deployment, { store, to: target, acceptDifferences })
     if (fault.kind === 'failover') return this.#resume(this.#latestMove[fault.side], await this.#repair())
     await this.#audit()
     expect(this.#stores[store]!.server).toBe(target)

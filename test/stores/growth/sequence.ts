@@ -28,7 +28,7 @@ type Route =
   | { readonly kind: 'move'; readonly store: number; readonly distance: number }
   | { readonly kind: 'shrink'; readonly store: number; readonly distances: readonly number[] }
 
-export type MoveStep = Route & { readonly keepSource: boolean; readonly fault: Fault }
+export type MoveStep = Route & { readonly acceptDifferences: boolean; readonly fault: Fault }
 
 /** All servers but one go down, the operator reopens the store on that one, and the others return one by one. */
 export interface OutageStep {
@@ -53,7 +53,7 @@ export type Step =
 /** The stores grow from two servers to three, go through some episodes, and shrink to two servers or one. */
 export function drawSequence(seed: number): Step[] {
   const random = new SeededRandom(seed)
-  const grow: Step = { kind: 'grow', keepSource: random.chance(0.5), fault: drawKilledMovers(random) }
+  const grow: Step = { kind: 'grow', acceptDifferences: random.chance(0.5), fault: drawKilledMovers(random) }
   const episodes = Array.from({ length: EPISODES }, () =>
     random.pick([drawDeploy, drawFailover, drawRestore])(random),
   )
@@ -61,7 +61,7 @@ export function drawSequence(seed: number): Step[] {
     kind: 'shrink',
     store: random.pick(STORES),
     distances: random.pick([[0], [0, 1]]),
-    keepSource: random.chance(0.5),
+    acceptDifferences: random.chance(0.5),
     fault: drawLosslessFault(random),
   }
   for (let count = random.pick([1, 1, 2]); count > 0; count--)
@@ -71,7 +71,7 @@ export function drawSequence(seed: number): Step[] {
 
 /** The store leaves kept copies on up to two servers, and is reopened on any server of that chain. */
 function drawOutage(random: SeededRandom): Step[] {
-  const move = { ...drawMove(random, { kind: 'none' }), keepSource: true }
+  const move = drawMove(random, { kind: 'none' })
   const hops = random.pick([1, 2, 2])
   const hopsBack = random.chance(0.1) ? 0 : random.pick([1, hops, hops])
   const isRestored = hopsBack === hops && random.chance(0.3)
@@ -96,16 +96,14 @@ function drawFailover(random: SeededRandom): Step[] {
   return [drawMove(random, { kind: 'failover', at, side: random.pick(SIDES) })]
 }
 
-/** As the guide requires, a store that moves to the restored server after the dump keeps its source. */
 function drawRestore(random: SeededRandom): Step[] {
   const side = random.pick(SIDES)
   const move = drawMove(random, random.chance(0.3) ? drawLosslessFault(random) : { kind: 'none' })
   const steps: Step[] = [{ kind: 'dump' }]
   if (random.chance(0.5)) steps.push({ kind: 'prune' })
   if (random.chance(0.3)) steps.push({ kind: 'migrate' })
-  if (random.chance(0.4))
-    steps.push({ ...drawMove(random, { kind: 'none' }), store: move.store, keepSource: true })
-  steps.push({ ...move, keepSource: move.keepSource || side === 'target' })
+  if (random.chance(0.4)) steps.push({ ...drawMove(random, { kind: 'none' }), store: move.store })
+  steps.push(move)
   return [...steps, { kind: 'restore', side, connectsFirst: random.chance(0.5) }]
 }
 
@@ -113,7 +111,7 @@ const drawMove = (random: SeededRandom, fault: Fault) => ({
   kind: 'move' as const,
   store: random.pick(STORES),
   distance: random.integer(1, SERVERS.length - 1),
-  keepSource: random.chance(0.5),
+  acceptDifferences: random.chance(0.5),
   fault,
 })
 

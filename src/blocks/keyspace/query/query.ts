@@ -1,4 +1,5 @@
 import { checkNames, FILTER, type Names } from '../../../foundation/check-names.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { described } from '../../../foundation/text/described.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
@@ -144,6 +145,13 @@ async function scanOnce<Value>(list: List<Value>, options: AnyQuery<Value>): Pro
   const search =
     typeof where === 'function' ? undefined : { where, count, ...(!isByKey && { sort, after, cutoff }) }
   for await (const row of list({ ...listing, from }, partial ? (id) => missing.add(id) : undefined, search)) {
+    if (row.siblings !== undefined) {
+      const found = `the key ${JSON.stringify(row.key)} has ${row.siblings.length} siblings, and a query needs one value for each key`
+      throw new DureError(
+        'unsupported',
+        `${found}: use list, or resolve them with a put that has \`replaces\``,
+      )
+    }
     if (!isMatch(row.value, row.key)) continue
     const position = order.positionOf(row.key, row.value)
     if (!isByKey) first.add(position, row)

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
+import type { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { type ClusterPlan, SimulatedCluster } from '../../../proof/simulation/simulated-cluster.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { Simulation } from '../../../runtime/simulated/simulation.ts'
@@ -110,6 +111,11 @@ class Site {
   }
 }
 
+async function overwrite(keyspace: Keyspace<unknown>, key: string) {
+  const replaces = await keyspace.get(key)
+  return keyspace.put(key, 'new', replaces.context === undefined ? {} : { replaces })
+}
+
 const kinds = {
   carts: { copies: 3, write: 2, read: 2 },
   drafts: { conflicts: 'siblings' },
@@ -183,7 +189,7 @@ test('every kind of keyspace is backed up from any node, and survives a restore,
     for (const name of names) {
       const keyspace = restored.keyspace(name)
       const { version } = await site.run(keyspace.get('k1'))
-      expect((await site.run(keyspace.put('k1', 'new'))).version).toBeGreaterThan(version)
+      expect((await site.run(overwrite(keyspace, 'k1'))).version).toBeGreaterThan(version)
       await site.run(keyspace.delete('k2'))
       expected[`${name}/k1`] = 'new'
       delete expected[`${name}/k2`]
@@ -228,7 +234,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
       name,
     ).toHaveLength(keys)
   }
-  for (const name of names) for (const key of KEYS) await site.run(restored.keyspace(name).put(key, 'new'))
+  for (const name of names) for (const key of KEYS) await site.run(overwrite(restored.keyspace(name), key))
 })
 
 test('after a rebuild, a quorum keyspace is backed up without two members, and restored into other zones', async () => {

@@ -5,6 +5,8 @@ export interface KeyRow {
   readonly value: string
   readonly value_encoding?: 'base64'
   readonly version: number
+  /** All values of the key, if concurrent writes left more than one. */
+  readonly siblings?: readonly Pick<KeyRow, 'value' | 'value_encoding'>[]
   /** The row appeared or changed while the table was open. */
   readonly isNews?: boolean
 }
@@ -18,6 +20,8 @@ export function markChanged(
   const before = new Map(known.map((row) => [row.key, row]))
   return rows.map((row) => {
     const same = before.get(row.key)
-    return same?.version === row.version ? same : { ...row, isNews: true }
+    return same?.version === row.version && same.siblings?.length === row.siblings?.length
+      ? same
+      : { ...row, isNews: true }
   })
 }

@@ -28,10 +28,10 @@ export interface MoveProgress {
 
 export interface MoveOptions {
   /**
-   * Keeps the sealed source until `prune`, so that a backup of either server has the store. By default, the source is
-   * emptied once the standbys of the target have the copy.
+   * Moves a store although the target differs in a way that can change results, such as its time zone. Each difference is
+   * then logged.
    */
-  readonly keepSource?: boolean | undefined
+  readonly acceptDifferences?: boolean | undefined
   /** Called at each step, and often while copying. */
   readonly onProgress?: ((progress: MoveProgress) => void) | undefined
   /** Undoes the move that is in progress, or finishes it if its copy has been verified. The error says where the store is. */
@@ -60,7 +60,7 @@ export class Mover {
   }
 
   /** Finishes or undoes every interrupted move, and returns the server of each store. */
-  async settleAll(count: number, options: MoveOptions): Promise<string[]> {
+  async settleAll(count: number, { signal }: MoveOptions): Promise<string[]> {
     const survey = await this.#directory.survey()
     const results: PromiseSettledResult<string>[] = []
     for (let number = 0; number < count; number++) {
@@ -75,9 +75,7 @@ export class Mover {
           )
       // A store that cannot be settled must not keep the later ones paused.
       results.push(
-        ...(await Promise.allSettled([
-          isSettled ? home : this.#settleOne(this.#lock(number, options.signal), options),
-        ])),
+        ...(await Promise.allSettled([isSettled ? home : this.#settleOne(this.#lock(number, signal))])),
       )
     }
     return results.map((result) => {
@@ -93,7 +91,7 @@ export class Mover {
     try {
       signal?.throwIfAborted()
       await using store = await this.#lock(number, signal)
-      const open = await this.#settle(store, options)
+      const open = await this.#settle(store)
       if (open.server === to) return undefined
       const [source, target] = [store.sessionOn(open.server), store.sessionOn(to)]
       using silence = watchForSilence([source.host, target.host])
@@ -103,15 +101,15 @@ export class Mover {
       const report: Report = (step, copiedBytes) =>
         options.onProgress?.({ store: number, from: open.server, to, step, copiedBytes })
       report('checking', 0)
-      await this.#check(store, copying)
+      await this.#check(store, copying, options)
       const searchPath = await rehearseCopy(copying)
       isSealing = true
-      return await this.#move(store, open, { ...copying, searchPath, keepSource: options.keepSource }, report)
+      return await this.#move(store, open, { ...copying, searchPath }, report)
     } catch (cause) {
       const error = options.signal?.aborted ? aborted(options.signal) : (signal?.reason ?? cause)
       // This mover's own session may linger on a target that hangs, and undoing needs only the source.
       const outcome = isSealing
-        ? await this.#settleOne(LockedStore.lock(this.#directory, number, { skipsBusy: true }), options).then(
+        ? await this.#settleOne(LockedStore.lock(this.#directory, number, { skipsBusy: true })).then(
             (server) => ({ server, note: `Store ${number} is open on ${server}` }),
             (failure: unknown) => ({
               server: to,
@@ -193,7 +191,7 @@ export class Mover {
     return LockedStore.lock(this.#directory, number, { signal, onMigration })
   }
 
-  async #check(store: LockedStore, copying: CopyOptions): Promise<void> {
+  async #check(store: LockedStore, copying: CopyOptions, { acceptDifferences }: MoveOptions): Promise<void> {
     const { source, target, schema, applicationSchema } = copying
     const to = target.host.server
     const findings = await checkMove(source, target, copying)
@@ -204,20 +202,23 @@ export class Mover {
       obstacles.push(...taken.map(({ nspname }) => `${to} has a schema ${nspname} that no move has created`))
     }
     if (obstacles.length > 0) throw obstaclesError(`store ${store.number} cannot move to ${to}`, obstacles)
-    for (const warning of findings.warnings)
+    if (findings.differences.length > 0 && !acceptDifferences)
+      throw obstaclesError(
+        `store ${store.number} would behave differently on ${to}. Remove these differences, or accept them with acceptDifferences or --accept-differences`,
+        findings.differences,
+      )
+    for (const warning of [...findings.differences, ...findings.warnings])
       this.#warn(
         { event: 'store-move-differs' },
         `store ${store.number} may behave differently on ${to}: ${warning}`,
       )
-    // It remembers them, in case one disconnects during the copy.
-    await store.standbysOf(to).count()
     // A store that was restored must notice that before it is adopted.
     await source.query(`select "${schema}".check_origin()`)
   }
 
   async #move(store: LockedStore, open: PlaceOn, copying: Copying, report: Report): Promise<StoreMove> {
     const { prefix } = this.#directory
-    const { source, target, signal, searchPath, keepSource } = copying
+    const { source, target, signal, searchPath } = copying
     const [from, to, move] = [open.server, target.host.server, randomUUID()]
     await target.query(createCatalogSql(prefix, { ...store.catalogOf(from).layout!, server: to, plan: null }))
 
@@ -240,24 +241,24 @@ export class Mover {
     const rows = compareChecksums(await original, await readChecksums(target, store.schemas))
     signal?.throwIfAborted()
     const generation = await store.nextGeneration(from)
-    // This commit decides the move, and binds the process that finishes it to `keepSource`.
-    await store.put({ ...sealed, state: 'left', generation }, keepSource ? markKeptSql(store.schemas) : '')
+    // This commit decides the move.
+    await store.put({ ...sealed, state: 'left', generation }, markKeptSql(store.schemas))
 
     report('opening', copiedBytes)
     await store.settle()
     const pausedMs = Math.round(performance.now() - startMs)
 
     report('cleaning', copiedBytes)
-    await this.#settle(store, copying)
+    await this.#settle(store)
     return { store: store.number, from, to, rows, copiedBytes, pausedMs }
   }
 
-  async #settleOne(locking: Promise<LockedStore>, options: MoveOptions): Promise<string> {
+  async #settleOne(locking: Promise<LockedStore>): Promise<string> {
     await using store = await locking
-    return (await this.#settle(store, options)).server
+    return (await this.#settle(store)).server
   }
 
-  async #settle(store: LockedStore, { keepSource }: MoveOptions): Promise<PlaceOn> {
+  async #settle(store: LockedStore): Promise<PlaceOn> {
     const open = await store.settle()
     // A kept copy with rows of its own stops no move, but the advice on an outdated one depends on its lineage.
     if (open === undefined || store.survey.statusOf(store.number).problem !== undefined) {
@@ -268,14 +269,14 @@ export class Mover {
       .placesOf(store.number)
       .some(({ state, move }) => state === 'left' && move !== null)
     if (hasMoved) await store.sessionOn(open.server).query(analyzeSql(store))
-    await cleanUp(store, open, { keepSource, warn: this.#warn })
+    await cleanUp(store, open, this.#warn)
     return open
   }
 }
 
 type Report = (step: MoveProgress['step'], copiedBytes: number) => void
 
-interface Copying extends CopyOptions, Pick<MoveOptions, 'keepSource'> {
+interface Copying extends CopyOptions {
   readonly searchPath: string
 }
 

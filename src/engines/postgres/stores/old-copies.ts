@@ -11,27 +11,21 @@ import type { LockedStore } from './locked-store.ts'
 import type { PlaceOn } from './survey.ts'
 
 /** Cleans up after the moves of a store. Whatever goes wrong is a warning, because the store is open. */
-export async function cleanUp(
-  store: LockedStore,
-  open: PlaceOn,
-  { keepSource = false, warn }: { readonly keepSource?: boolean | undefined; readonly warn: Warn },
-): Promise<void> {
+export async function cleanUp(store: LockedStore, open: PlaceOn, warn: Warn): Promise<void> {
   for (const place of store.survey.placesOf(store.number)) {
     if (place.move === null) continue
     const { server } = place
     const left = { ...place, state: 'left', peer: open.server, move: null } as const
     const copy = store.survey.copyOn(server, store.number)
-    let mustKeep = keepSource || copy?.isKept === true
     try {
       // The store may have been reopened from an older copy while this move was unfinished.
       const lineage = await lineageOf(store.survey, place, open)
       const isContained = lineage === 'contained'
-      mustKeep ||= !isContained
       if (copy === undefined || (place.state === 'arriving' && !copy.isKept && isContained)) {
         await store.empty(left)
         continue
       }
-      // Hidden first, so that it serves no stale read during the wait for the standbys.
+      // The copy stays until `prune`, and is hidden so that it serves no stale read.
       await store.putWhenUnused(
         place.state === 'arriving' && !isContained ? { ...left, generation: NEVER_OPEN } : left,
         `${copy.isKept ? '' : markKeptSql(store.schemas)}; ${hideSql(store.schemas)}`,
@@ -39,32 +33,12 @@ export async function cleanUp(
       if (!isContained)
         warn({ event: 'store-copy-kept' }, keptBecause(left, adviceOn(store.survey, left, lineage)))
     } catch (error) {
-      // Hiding needs CREATE on the database, and emptying does not.
       const isDenied = isPrivilegeError((error as Error).cause)
-      if (isDenied && !mustKeep && (await emptyIfSafe(store, left, open).catch(messageOf)) === undefined)
-        continue
       const problem = `store ${store.number} has left a sealed copy on ${server}, where queries still find its tables (${messageOf(error)})`
       const advice = `${isDenied ? 'grant this role CREATE on that database, and ' : ''}the next rebalance finishes the move`
       warn({ event: 'store-copy-left' }, `${problem}: ${advice}`)
-      continue
     }
-    if (mustKeep) continue
-    const reason = await emptyIfSafe(store, left, open).catch(messageOf)
-    if (reason === undefined) continue
-    const advice = `Remove it with dure stores prune after the next backup of ${open.server}`
-    warn({ event: 'store-copy-kept' }, `${keptBecause(left, reason)}. ${advice}`)
   }
-}
-
-/** Returns the reason if it is not safe. */
-async function emptyIfSafe(store: LockedStore, left: PlaceOn, open: PlaceOn): Promise<string | undefined> {
-  const [ofSource, ofTarget] = [store.standbysOf(left.server), store.standbysOf(open.server)]
-  // The target's standby may only be disconnected.
-  if ((await ofTarget.count()) === 0 && (await ofSource.count()) > 0)
-    return `${left.server} has a standby, and ${open.server} has none`
-  const risk = await ofTarget.catchUp()
-  if (risk === undefined) await store.empty(left)
-  return risk?.reason
 }
 
 export const keptBecause = ({ store, server }: Pick<PlaceOn, 'store' | 'server'>, reason: string): string =>

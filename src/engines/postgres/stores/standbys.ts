@@ -31,7 +31,7 @@ export interface Risk {
 export class Standbys {
   readonly #primary: StoreSession
   readonly #listed: readonly Host[]
-  /** A standby that disconnects, as under the load of a copy, must not be forgotten. */
+  /** A standby that disconnects during the wait must not be forgotten. */
   #followersMax = 0
 
   constructor(primary: StoreSession, hosts: readonly Host[]) {
@@ -39,14 +39,14 @@ export class Standbys {
     this.#listed = hosts.filter((host) => host !== primary.host)
   }
 
-  async count(): Promise<number> {
+  async #count(): Promise<number> {
     await this.#readFollowers()
     return Math.max(this.#followersMax, this.#listed.length)
   }
 
   /** Waits until all of them have flushed what the primary has committed so far. Returns undefined if they have. */
   async catchUp(): Promise<Risk | undefined> {
-    if ((await this.count()) === 0) return undefined
+    if ((await this.#count()) === 0) return undefined
     const [row] = await this.#primary.query(`select (pg_current_wal_flush_lsn() - '0/0')::text as position`)
     const wanted = BigInt(row!.position as string)
     const endMs = performance.now() + WAIT_MS_MAX

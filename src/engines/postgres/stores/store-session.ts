@@ -12,6 +12,9 @@ import type { Host } from './host.ts'
 
 const LOCK_POLL_MS = 100
 const END_MS = 1_000
+const NOTIFICATION_QUEUE_FULL = '54000'
+/** How often the process ids are compared instead, while the server accepts no notification. */
+const PID_ROUNDS = 50
 const NOTIFICATION_MS = 5_000
 /** How long a migration waits for a move or another migration, and a move for a migration. */
 export const TURN_MS = 600_000
@@ -121,8 +124,13 @@ export class StoreSession implements AsyncDisposable {
       // Process ids expose an idle pooler at once, but a busy one passes that test by chance.
       const isUnshared = async (): Promise<boolean> =>
         (await pidOf(other)) !== pid && (await pidOf(this.client)) === pid
-      if ((await isUnshared()) && (await isNotifiedWhileIdle(this.client, other)) && (await isUnshared()))
-        return
+      const passesAgain = async (error: unknown): Promise<boolean> => {
+        if ((error as { readonly code?: string }).code !== NOTIFICATION_QUEUE_FULL) throw error
+        for (let round = 0; round < PID_ROUNDS; round++) if (!(await isUnshared())) return false
+        return true
+      }
+      const isOwn = (await isUnshared()) && (await isNotifiedWhileIdle(this.client, other).catch(passesAgain))
+      if (isOwn && (await isUnshared())) return
     } finally {
       await other.end()
     }

@@ -42,7 +42,8 @@ function putAndDelete(
     cluster.until('the write ends', () => errors.length > 0)
     expect(errors).toEqual([undefined])
   }
-  write('first')
+  // The same value, because a keyspace with siblings refuses another one without `replaces`.
+  write('held up')
   losesNext = true
   write('held up')
   write(undefined)

@@ -1,8 +1,8 @@
 import { beforeAll, expect, test } from 'vitest'
 import { ring } from '../../../entries/placement.ts'
-import { text } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
-import { ask } from './testing/ask.ts'
+import { ask, writing } from './testing/ask.ts'
 import {
   available,
   get,
@@ -88,7 +88,6 @@ test('a node that has handed off a counter and dropped its state counts later in
 test('concurrent writes on two sides are both kept until a client resolves them', () => {
   overFeatures(seeds, { ...strict, conflicts: 'siblings' }, (cluster) => {
     const [a, b, ...others] = cluster.ids as [NodeId, NodeId, ...NodeId[]]
-    put(cluster, a, 'cart', 'empty')
     cluster.split([a, b], others)
     put(cluster, a, 'cart', 'apples')
     put(cluster, others[0]!, 'cart', 'pears')
@@ -100,7 +99,10 @@ test('concurrent writes on two sides are both kept until a client resolves them'
     cluster.until('all have both', () =>
       cluster.ids.every((node) => siblings(node).join() === 'apples,pears'),
     )
-    put(cluster, b, 'cart', 'apples and pears')
+    const merged = writing(utf8('features\0cart'), utf8('apples and pears'))
+    expect(ask(cluster, b, merged)).toMatchObject({ status: 'error', code: 'unsupported' })
+    const { next } = ask(cluster, b, read('cart')) as { readonly next: Uint8Array }
+    ask(cluster, b, { ...merged, requirements: { after: 0, replaces: text(next) } })
     expect(get(cluster, others[1]!, 'cart')).toBe('apples and pears')
   })
 })

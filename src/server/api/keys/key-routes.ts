@@ -13,6 +13,7 @@ import { type RouteDefinition, routeWith, type ValidRequest } from '../definitio
 import type { RouteDependencies } from '../dependencies.ts'
 import { count, idempotencyKeyHeader, queryChoice, queryNumber } from '../schemas.ts'
 import { readQuery, removed, version, writeQuery } from './key-schemas.ts'
+import { siblings, siblingsOf } from './row-json.ts'
 import { ALLOW_DUPLICATES, checkUniqueIndexes } from './unique-indexes.ts'
 import { conditionHeaders, etag, matchesEtag, writeOnCondition } from './write-condition.ts'
 
@@ -64,6 +65,17 @@ const withEtag = {
   ETag: z.string().meta({ pattern: '^"\\d{1,15}"$', description: 'The version of the key.' }),
 }
 
+const withContext = {
+  'Dure-Context': z.string().optional().meta({
+    description: 'In a keyspace with siblings: identifies the values that were read. Pass it as `replaces`.',
+  }),
+}
+const replaces = z.string().optional().meta({
+  description:
+    'In a keyspace with siblings: the Dure-Context of a read, whose values this write replaces. A put needs it if the key has a value.',
+})
+const replacing = (context: string | undefined) => context !== undefined && { replaces: { context } }
+
 const appended = z.object({
   key: z.string().meta({
     description:
@@ -89,7 +101,12 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
       }),
     },
     responses: {
-      200: { description: 'The value.', body: 'application/octet-stream', headers: withEtag },
+      200: {
+        description: 'The value.',
+        body: 'application/octet-stream',
+        headers: { ...withEtag, ...withContext },
+      },
+      300: { description: 'The key has siblings.', body: z.object({ siblings }), headers: withContext },
       304: { description: 'The cached version is current.', headers: withEtag },
     },
     problems: [404],
@@ -99,9 +116,11 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
         signal: c.req.raw.signal,
         timeoutMs,
       })
+      if (found.context !== undefined) c.header('dure-context', found.context)
       // Not `throw new NotFound`: a missing key is common, and capturing a stack would slow it down.
       if (!found.exists)
         return respondNotFound(c, `there is no key ${JSON.stringify(key)} in keyspace ${keyspace}`)
+      if (found.siblings !== undefined) return c.json({ siblings: siblingsOf(found.siblings) }, 300)
       c.header('etag', etag(found.version))
       if (matchesEtag(c.req.header('if-none-match') ?? '', found.version)) return c.body(null, 304)
       c.header('content-type', 'application/octet-stream')
@@ -117,7 +136,7 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
     method: 'PUT',
     summary: 'Sets a key. The write is durable on a majority before the response.',
     access: 'write',
-    query: putQuery,
+    query: putQuery.extend({ replaces }),
     headers: { ...conditionHeaders, ...idempotency },
     responses: { 200: { description: 'Written.', body: z.object({ version }), headers: withEtag } },
     problems: [409, 412],
@@ -131,7 +150,15 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
       const { version } = await writeOnCondition(
         c,
         () => store.get(key, { timeoutMs }),
-        (condition) => store.put(key, value, { ...condition, idempotencyKey, timeoutMs, ttlMs, lease }),
+        (condition) =>
+          store.put(key, value, {
+            ...condition,
+            ...replacing(query.replaces),
+            idempotencyKey,
+            timeoutMs,
+            ttlMs,
+            lease,
+          }),
       )
       c.header('etag', etag(version))
       return c.json({ version })
@@ -178,17 +205,17 @@ export const keyRoutes: readonly RouteDefinition<KeyDependencies>[] = [
     method: 'DELETE',
     summary: 'Deletes a key.',
     access: 'write',
-    query: writeQuery,
+    query: writeQuery.extend({ replaces }),
     headers: { ...conditionHeaders, ...idempotency },
     response: removed,
     problems: [409, 412],
-    async handle({ c, params, query: { keyspace, timeout_ms: timeoutMs } }, { store }) {
+    async handle({ c, params, query: { keyspace, replaces, timeout_ms: timeoutMs } }, { store }) {
       const key = encodeKey(keyspace, params.key)
       const idempotencyKey = c.req.header('idempotency-key')
       const { existed } = await writeOnCondition(
         c,
         () => store.get(key, { timeoutMs }),
-        (condition) => store.delete(key, { ...condition, idempotencyKey, timeoutMs }),
+        (condition) => store.delete(key, { ...condition, ...replacing(replaces), idempotencyKey, timeoutMs }),
       )
       return { existed }
     },

@@ -6,10 +6,13 @@ import type { KeyRange, KeyValueStore } from '../../../ports/key-value/key-value
 import { routeWith } from '../definition.ts'
 import { queryChoice, queryNumber } from '../schemas.ts'
 import { readQuery } from './key-schemas.ts'
-import { type Row, row, rowOf } from './row-json.ts'
+import { row, rowOf, siblings, siblingsOf } from './row-json.ts'
 
 /** A page of rows ends early at this size, because a thousand rows with the largest values would be a gigabyte. */
 const PAGE_BYTES_MAX = 4 << 20
+
+const listedRow = row.extend({ siblings: siblings.optional() })
+type Row = z.output<typeof listedRow>
 
 export const rangeQuery = readQuery.extend({
   from: z.string().optional().meta({ description: 'The start of the range, inclusive.' }),
@@ -36,7 +39,7 @@ export const rangeRoute = routeWith<{ readonly store: KeyValueStore }>()({
   permission: 'store',
   query: rangeQuery,
   response: z.object({
-    rows: z.array(row),
+    rows: z.array(listedRow),
     next: z
       .string()
       .nullable()
@@ -58,9 +61,11 @@ export const rangeRoute = routeWith<{ readonly store: KeyValueStore }>()({
       // In reverse order, the next page ends before the last row of this one.
       if (rows.length === limit || sizeBytes >= PAGE_BYTES_MAX)
         return { rows, next: Buffer.from(reverse ? last! : stored.key).toString('base64url') }
-      rows.push(rowOf(stored, keyspaceBytes) as Row)
+      const listed = rowOf(stored, keyspaceBytes) as Row
+      rows.push(stored.siblings ? { ...listed, siblings: siblingsOf(stored.siblings) } : listed)
       last = stored.key
       sizeBytes += stored.key.length + stored.value.length
+      for (const value of stored.siblings ?? []) sizeBytes += value.length
     }
     return { rows, next: null }
   },

@@ -6,6 +6,12 @@ const encoding = z
   .optional()
   .meta({ description: 'Present only if the bytes are not UTF-8.' })
 
+const sibling = z.object({ value: z.string(), value_encoding: encoding })
+
+export const siblings = z
+  .array(sibling)
+  .meta({ description: 'All values of the key, if concurrent writes left more than one.' })
+
 export const row = z.object({
   key: z.string(),
   key_encoding: encoding,
@@ -30,6 +36,9 @@ export function rowOf(
     version: stored.version,
   }
 }
+
+export const siblingsOf = (values: readonly Uint8Array[]): z.output<typeof siblings> =>
+  values.map(asText).map(({ text, encoding }) => ({ value: text, value_encoding: encoding }))
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 

@@ -11,6 +11,8 @@ test('changes of one key that reach a node together each build on the one before
   const burst = (change: (n: number) => Promise<unknown>) =>
     Promise.all(Array.from({ length: 20 }, (_, n) => change(n)))
   await burst(() => likes.update('post', (count) => count.add(1)))
-  await burst((n) => carts.put('alice', n))
-  expect([(await likes.get('post')).value, (await carts.get('alice')).exists]).toEqual([20, true])
+  const replaces = await carts.get('alice')
+  await burst((n) => carts.put('alice', n, { replaces }))
+  expect((await likes.get('post')).value).toBe(20)
+  expect(await carts.get('alice')).toHaveProperty('siblings.length', 20)
 })

@@ -128,19 +128,16 @@ function mergePages(
     }
   }
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
-  const rows = found.flatMap(({ key, copy }): StoredRow[] => {
-    // If a key has several concurrent values (siblings), list only the first. A `get` of the key returns all of them.
-    const [value] = visibleValues(valueAt(copy, nowMs))
-    if (value === undefined) return []
+  // A key with siblings has one row for each, and all are in the same page.
+  const rowsByKey = found.flatMap(({ key, copy }): StoredRow[][] => {
+    const values = visibleValues(valueAt(copy, nowMs))
+    if (values.length === 0) return []
     const expiry = copy!.expiresAtMs === undefined ? {} : remainingTtl(copy!.expiresAtMs - nowMs)
+    const version = versionFromNumber(copy!.stamp)
     return [
-      {
-        key,
-        value: withExpiry ? prependExpiry(value, expiry) : value,
-        version: versionFromNumber(copy!.stamp),
-      },
+      values.map((value) => ({ key, value: withExpiry ? prependExpiry(value, expiry) : value, version })),
     ]
   })
-  if (rows.length <= limit) return { rows, next: end }
-  return { rows: rows.slice(0, limit), next: isReverse ? rows[limit - 1]!.key : rows[limit]!.key }
+  if (rowsByKey.length <= limit) return { rows: rowsByKey.flat(), next: end }
+  return { rows: rowsByKey.slice(0, limit).flat(), next: rowsByKey[isReverse ? limit - 1 : limit]![0]!.key }
 }

@@ -108,7 +108,7 @@ test('a node that is not a replica of the key does not count towards acknowledge
   const key = [...'abcdefghijklmnop'].find((each) => !nodes.nodesFor(each, 2).includes('1'))!
   await cut()
   await alone.put(key, 1)
-  await expect(alone.put(key, 2, { acknowledge: 1 })).rejects.toMatchObject({ outcome: 'unknown' })
+  await expect(alone.put(key, 1, { acknowledge: 1 })).rejects.toMatchObject({ outcome: 'unknown' })
 })
 
 test('each keyspace does what its guarantees say, and refuses the rest', async () => {

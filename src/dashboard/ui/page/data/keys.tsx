@@ -147,7 +147,7 @@ function KeysTable({ page: { rows, next }, prefix, selected, select, isLater }: 
           </tr>
         </thead>
         <tbody>
-          {rows.map(({ key, value, value_encoding, version, isNews }) => (
+          {rows.map(({ key, version, isNews, ...row }) => (
             <tr
               key={`${key}@${version}`}
               class={`${key === selected ? 'selected' : ''} ${isNews ? 'news' : ''}`}
@@ -164,10 +164,8 @@ function KeysTable({ page: { rows, next }, prefix, selected, select, isLater }: 
               <td>
                 {isLater(version) ? (
                   <span class="tag">{names.writtenSince}</span>
-                ) : value_encoding === undefined ? (
-                  value.slice(0, 300)
                 ) : (
-                  names.bytes(formatCount((value.length * 3) >> 2))
+                  (row.siblings?.map((sibling, i) => <div key={i}>{preview(sibling)}</div>) ?? preview(row))
                 )}
               </td>
               <td class="number">{formatCount(version)}</td>
@@ -179,6 +177,11 @@ function KeysTable({ page: { rows, next }, prefix, selected, select, isLater }: 
     </div>
   )
 }
+
+const preview = ({ value, value_encoding }: Pick<KeyRow, 'value' | 'value_encoding'>): string =>
+  value_encoding === undefined
+    ? value.slice(0, 300)
+    : messages.value.keys.bytes(formatCount((value.length * 3) >> 2))
 
 interface ValueProps {
   readonly keyspace: string
@@ -196,8 +199,10 @@ function Value({ keyspace, row, close }: ValueProps) {
   const mayChange =
     !isReadOnly.value &&
     selectedAt.value === undefined &&
+    row.siblings === undefined &&
     row.value_encoding === undefined &&
     row.key_encoding === undefined
+  const siblings = row.siblings?.map(({ value }) => value).join('\n\n')
   const isChangedElsewhere = row.version !== read.version
   const names = messages.value.keys
   const take = (newest: KeyRow): void => {
@@ -237,7 +242,7 @@ function Value({ keyspace, row, close }: ValueProps) {
         id="value"
         spellcheck={false}
         readOnly={!mayChange}
-        value={selectedAt.value === undefined ? text : row.value}
+        value={siblings ?? (selectedAt.value === undefined ? text : row.value)}
         onInput={(event) => setText(event.currentTarget.value)}
       />
       <div class="value-foot">

@@ -8,7 +8,9 @@ export type Side = Pick<StoreSession, 'host' | 'query'>
 export interface Findings {
   /** What is sure to break the store. */
   readonly obstacles: readonly string[]
-  /** What can change a result. */
+  /** What can change a result, lose a commit or expose rows. A move needs `acceptDifferences` for these. */
+  readonly differences: readonly string[]
+  /** What the operator should know, although it makes no result wrong. */
   readonly warnings: readonly string[]
 }
 

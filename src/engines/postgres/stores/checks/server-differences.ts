@@ -10,6 +10,9 @@ const SETTINGS = `DateStyle, IntervalStyle, timezone_abbreviations, extra_float_
   gin_fuzzy_search_limit, row_security, session_replication_role, default_transaction_isolation, statement_timeout, lock_timeout,
   transaction_timeout, idle_in_transaction_session_timeout, fsync, synchronous_commit, archive_mode`
 
+/** A difference in these facts can make a statement fail, but does not change its result silently. */
+const HARMLESS_FACT = /^the (major version|setting \w+_timeout( of the role .*)?)$/
+
 /** Each row is a fact about a database. The value of a secret one is not printed. */
 const FACTS_SQL = `with this as (select oid, to_jsonb(pg_database) as fields from pg_database where datname = current_database())
 select 'the major version' as name, (current_setting('server_version_num')::int / 10000)::text as value, false as is_secret
@@ -63,14 +66,14 @@ export async function compareServers(source: Side, target: Side, schemas: StoreS
       : [`the databases have the encodings ${from.encoding} and ${to.encoding}`]),
     ...(skewMs <= CLOCK_SKEW_MS_MAX ? [] : [`the clocks of the servers differ by ${Math.round(skewMs)} ms`]),
   ]
-  return { obstacles, warnings: await compareFacts(source, target, schemas) }
+  return { obstacles, ...(await compareFacts(source, target, schemas)) }
 }
 
 async function compareFacts(
   source: Side,
   target: Side,
   { schema, applicationSchema }: StoreSchemas,
-): Promise<string[]> {
+): Promise<Omit<Findings, 'obstacles'>> {
   const [usage] = await source.query(USAGE_SQL, [schema, applicationSchema])
   const factsOf = async (side: Side) => {
     const facts = await side.query(FACTS_SQL, [JSON.parse(usage!.roles as string), usage!.uses_icu])
@@ -78,14 +81,19 @@ async function compareFacts(
   }
   const [before, after] = [await factsOf(source), await factsOf(target)]
   const [from, to] = [source.host.server, target.host.server]
-  return [...new Map([...before, ...after])].flatMap(([name, { is_secret }]) => {
+  const differences: string[] = []
+  const warnings: string[] = []
+  for (const [name, { is_secret }] of new Map([...before, ...after])) {
     const [was = 'missing', is = 'missing'] = [before.get(name)?.value, after.get(name)?.value]
     const isFurtherExtension = name.startsWith('the extension ') && !before.has(name)
-    if (was === is || isFurtherExtension) return []
-    return is_secret
+    if (was === is || isFurtherExtension) continue
+    const text = is_secret
       ? `${name} differs between ${from} and ${to}`
       : `${name} is ${was} on ${from}, and ${is} on ${to}`
-  })
+    if (HARMLESS_FACT.test(name)) warnings.push(text)
+    else differences.push(text)
+  }
+  return { differences, warnings }
 }
 
 async function inspect(side: Side) {
