@@ -174,6 +174,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
 
     test.runIf(isPostgres)('merges rows that a library has renamed or left unparsed', async () => {
       await using db = newDure().databases({ shards, pool: { options: '-c timezone=America/New_York' } })
+      await db.rebalance(TABLES)
       const types = { getTypeParser: () => String }
       for (const term of [
         "timestamptz '2030-11-03 05:00Z' + id * interval '7 min'",
