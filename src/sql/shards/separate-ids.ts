@@ -10,6 +10,7 @@ import {
   reaches,
   refuseCounter,
 } from './id-counters.ts'
+import { changedKeys } from './misplaced-rows.ts'
 import type { ShardDialect } from './shard-dialect.ts'
 import { type ShardMap, SLOTS, type SlotMove } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
@@ -37,23 +38,30 @@ export async function separateIds(
 ): Promise<void> {
   const roles = { owners: new Set(map.slots), targets: new Set(moves.map(({ to }) => to)) }
   const shards = dialect.shards.filter((shard) => roles.owners.has(shard) || roles.targets.has(shard))
+  // An application may call `rebalance` at every start, which must not read all ids.
+  const isScanDue = moves.length > 0 || Object.keys(changedKeys(tables, map.scanned)).length > 0
   const connect = async (index: number, found: readonly GeneratedColumn[]): Promise<void> => {
     if (index < shards.length)
       return dialect.useGenerated(shards[index]!, tables, (own) => connect(index + 1, [...found, ...own]))
     const groups = [...Map.groupBy(found, ({ name }) => name).values()].filter(({ length }) => length > 1)
-    for (const columns of groups) await separateColumn(columns, roles)
+    const suspects: GeneratedColumn[][] = []
+    for (const columns of groups) {
+      const hadOverlap = await separateColumn(columns, roles)
+      if (hadOverlap || isScanDue) suspects.push(columns)
+    }
     // This comes last, so that no more duplicates arise while the user repairs these.
-    await refuseDuplicateIds(groups)
+    await refuseDuplicateIds(suspects)
   }
   if (shards.length > 1) await connect(0, [])
 }
 
+/** Returns whether the counters of shards in use overlapped. */
 async function separateColumn(
   columns: readonly GeneratedColumn[],
   { owners, targets }: Roles,
-): Promise<void> {
+): Promise<boolean> {
   const isScoped = columns.every((column) => column.isScoped)
-  if (isScoped && targets.size === 0) return
+  if (isScoped && targets.size === 0) return false
   const changed = isScoped ? [] : await interleave(columns, owners)
   const haveOwnersOverlapped = changed.some(({ shard }) => owners.has(shard))
   const counters = await readCounters(columns)
@@ -64,6 +72,7 @@ async function separateColumn(
     if (isScoped || haveOwnersOverlapped || !owners.has(shard)) await passCounters(column, others)
     if (!isScoped) await passStoredValues(column, columns, others)
   }
+  return haveOwnersOverlapped
 }
 
 /** Gives each counter that overlaps another one its own offset, and returns the columns of those counters. */

@@ -12,9 +12,13 @@ const ORDERS_OF = (id: number) => `insert into orders (customer) values ${CUSTOM
 /** The orders of one customer stay on the source. */
 const STAYING = ORDERS_OF(CUSTOMERS.find((id) => firstMap(['a', 'b']).slots[slotOf(String(id))] === 'a')!)
 
+async function insertOrders(shop: Shop): Promise<void> {
+  for (const id of CUSTOMERS) await shop.on(id, `insert into orders (customer, is_new) values (${id}, 1)`)
+}
+
 /** Inserts an order for each customer, and returns the ids that the shards generated. */
 async function order(shop: Shop): Promise<number[]> {
-  for (const id of CUSTOMERS) await shop.on(id, `insert into orders (customer, is_new) values (${id}, 1)`)
+  await insertOrders(shop)
   return (await shop.search('select id from orders where is_new = 1')).map(({ id }) => Number(id))
 }
 
@@ -122,7 +126,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         test('ids that were issued twice are named, and no more follow', async () => {
           for (const each of [a, b]) await each.query(withSequence('cache 50'))
           await using shop = open()
-          await order(shop)
+          await insertOrders(shop)
           await expect(shop.rebalance(tables, { without: ['a'] })).rejects.toThrow(
             /store the same id.*orders\.id: 1 \(a, b\), 2 \(a, b\)/s,
           )
@@ -342,12 +346,14 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         const setIncrement = (step: number) =>
           server.administer(`set global auto_increment_increment = ${step}`)
         await using earlier = open()
-        await order(earlier)
+        await insertOrders(earlier)
         await using reset = new AsyncDisposableStack()
         reset.defer(async () => void (await setIncrement(1)))
         await setIncrement(2)
         for (const each of [a, b]) await each.query('delete from orders')
-        expect((await order(earlier)).filter((id) => id % 2 === 0)).toEqual([])
+        await insertOrders(earlier)
+        for (const each of [a, b])
+          expect(await each.query('select id from orders where id % 2 = 0')).toEqual([])
       })
 
     if (!isPostgres)
