@@ -233,7 +233,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await onBoth(SCHEMA)
       {
         await using first = open()
-        await first.search('select * from orders')
+        for (const id of [ON_A, ON_B]) await first.on(id, 'select 1')
       }
       const limited = new URL(b.url)
       limited.username = 'writer'
