@@ -267,7 +267,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     const sessions = [new SqlSession(), new SqlSession()]
     for (const [i, each] of [writer!, shop].entries())
       await dure[internal].databases.sessions.run(sessions[i]!, () =>
-        each.on(id).pool.query("update country set name = ''"),
+        each.on(id).pool.query('update customer set name = name'),
       )
     const { system } = new ShardMaps(undefined as never, 'default', [])
     expect(sessions.map((session) => session.position(system)?.at)).toEqual([3n, 3n])
