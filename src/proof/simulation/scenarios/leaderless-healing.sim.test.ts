@@ -224,7 +224,7 @@ test('the only replica of a key is not given up until its dead member is removed
     for (const node of cluster.present)
       for (const consistency of ['own', 'eventual'])
         expect(ask(cluster, node, { ...read(key), consistency } as Request)).toMatchObject(unavailable)
-    cluster.changeMember('remove', n1)
+    cluster.changeMember('remove', n1, { force: true })
     rebuiltWithout(cluster)
     expect(get(cluster, n3, key)).toBeUndefined()
   })
