@@ -362,7 +362,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
   })
 
   test.for([
-    'insert into once default values; commit; begin read only; delete from once',
+    'insert into once default values; commit; begin read only; delete from once; commit',
     'do $$ begin insert into once default values; commit; set transaction read only; delete from once; end $$',
     '/* job */ CALL half()',
   ])('a read-only error does not repeat what has committed: %s', async (text) => {
