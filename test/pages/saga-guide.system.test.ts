@@ -6,7 +6,7 @@ import { codeBlocks, programOf, readPage, runProgram, toldOutput } from '../supp
 import { onDirectory } from '../support/pages/program-pages.ts'
 
 test('the CI script of the saga reference passes a patched change, and exits with 1 for an unguarded one', async () => {
-  const { code } = codeBlocks(await readPage('docs/reference/saga-deploys.md')).find((block) =>
+  const { code } = codeBlocks(await readPage('docs/reference/saga.md')).find((block) =>
     block.code.startsWith('// check-replay.mjs'),
   )!
   await using server = await testPostgres()

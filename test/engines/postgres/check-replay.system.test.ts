@@ -11,7 +11,7 @@ const order = (isNew: boolean) => async (steps: Steps) => {
   await steps.receive('delivery')
 }
 
-const page = readFileSync(new URL('../../../docs/reference/saga-deploys.md', import.meta.url), 'utf8')
+const page = readFileSync(new URL('../../../docs/reference/saga.md', import.meta.url), 'utf8')
 const GRANTS = /```sql\n(grant usage on schema dure to ci;[^`]*)```/.exec(page)![1]!
 
 test.runIf(requirePostgres()).for([
