@@ -21,7 +21,7 @@ export function githubMarkdown(md: MarkdownRenderer): void {
     const imageOf = (path: string): string => `./${posix.relative(posix.dirname(`docs/${page}`), path)}`
     for (const token of tokens.flatMap((each) => [each, ...(each.children ?? [])])) {
       if (token.type.startsWith('html_') && !HTML.test(token.content)) token.type = 'text'
-      // Markdown cannot size or float an image, so the README uses a tag.
+      // Markdown cannot size or float an image, so a page may use a tag.
       if (token.type.startsWith('html_'))
         token.content = token.content.replace(/(?<=<img src=")[^"]+/g, (src) => {
           const target = resolveLink(originOf(page), src)

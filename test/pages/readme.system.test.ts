@@ -37,9 +37,6 @@ test('README.ko.md has the same sections and tables, and refers to the same page
 
 test('docs/README.md, which is the sidebar of the site, lists every page once', async () => {
   const listed = links(await readPage('docs/README.md')).filter((link) => !link.startsWith('../'))
-  // The upgrade guide lists the notes of older releases.
-  const pages = listPages('docs').filter(
-    (path) => !/^docs\/(README\.md|index(\.ko)?\.md|upgrades\/)/.test(path),
-  )
+  const pages = listPages('docs').filter((path) => !/^docs\/(README|index(\.ko)?)\.md/.test(path))
   expect(listed.map((link) => `docs/${link}`).toSorted()).toEqual(pages)
 })

@@ -2,7 +2,6 @@ import { describe, expect, test } from 'vitest'
 import { codeBlocks, readPage, runProgram } from '../support/pages/page.ts'
 
 const guide = codeBlocks(await readPage('docs/testing/unit-testing.md'))
-const readme = codeBlocks(await readPage('README.md'))
 const inGuide = (language: string): string =>
   guide.flatMap((block) => (block.language === language ? [block.code] : [])).join('\n')
 
@@ -37,10 +36,5 @@ describe.concurrent('unit tests under node:test', () => {
     const broken = code.replace(/^import .*|.*tx\.confirm.*/gm, '')
     const output = await failureOf('sql.mjs', `${code}\nconsole.log('first passed')\n${broken}`)
     expect(output).toMatch(/^first passed.*crash after the commit that inserts into invoices/s)
-  })
-
-  test('the crash test of the README fails as shown', async () => {
-    const at = readme.findIndex(({ code }) => code.includes('crashTest'))
-    expect(await failureOf('crash.mjs', readme[at]!.code)).toContain(unindented(readme[at + 1]!.code))
   })
 })

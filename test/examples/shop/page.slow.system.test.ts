@@ -11,7 +11,7 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 /** Longer than the circuit breaker can stay open. */
 const WITHIN_MS = 120_000
-/** `DURE_SCREENSHOT=docs/images/shop.png` saves the picture for the README. */
+/** `DURE_SCREENSHOT=docs/images/shop.png` saves the picture for the docs. */
 const screenshot = process.env.DURE_SCREENSHOT
 
 describe.runIf(requireChromium())('the shop page of npm start', { timeout: 600_000 }, () => {
