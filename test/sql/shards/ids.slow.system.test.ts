@@ -317,7 +317,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
 
     test('a counter that the user may not change is refused before rows move', async () => {
       const table = isPostgres
-        ? tableOf('serial')
+        ? `create sequence ids; ${tableOf("int default nextval('ids')")}`
         : 'create table orders (id int auto_increment, customer int, primary key (id, customer))'
       await a.query(`${table}; ${ORDERS}`)
       await b.query(table)
@@ -325,7 +325,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       const database = url.pathname.slice(1)
       url.username = 'limited'
       if (isPostgres)
-        await b.query(`create role limited login; grant all on orders, orders_id_seq to limited;
+        await b.query(`create role limited login; alter table orders owner to limited; grant all on ids to limited;
           grant create on database ${database} to limited`)
       else {
         await server.administer("create user limited@'127.0.0.1'")
@@ -384,6 +384,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
 
         test('a table that another transaction holds is refused until it ends', async () => {
           await using shop = await openWithOffsets()
+          await shop.rebalance(tables, { without: ['b'] })
           await b.query('start transaction; select * from orders')
           await expect(shop.rebalance(tables)).rejects.toThrow(/alter table `orders`.*Lock wait timeout/)
           await b.query('commit')
