@@ -244,8 +244,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           const url = new URL(a.url)
           if (isPostgres) {
             url.username = 'drawing'
-            await a.query(`create role drawing login; grant all on orders to drawing;
-            grant usage, update on ${sequence} to drawing; grant create on database ${url.pathname.slice(1)} to drawing`)
+            await a.query(`create role drawing login; alter table orders owner to drawing;
+            revoke select on ${sequence} from drawing; grant create on database ${url.pathname.slice(1)} to drawing`)
           }
           await using shop = server.open(dure, { a: String(url), b: b.url })
           await shop.rebalance(tables, { without: ['a'] })
