@@ -114,7 +114,7 @@ export async function moveThereAndBack(
   mover: Pick<PartMover, 'attempt' | 'betweenParts'>,
 ): Promise<StoredMap> {
   let stored = first
-  const roundTrip = async (all: readonly number[], isPartial: boolean) => {
+  const roundTrip = async (all: readonly number[]) => {
     for (const leg of [
       { from, to },
       { from: to, to: from },
@@ -122,7 +122,7 @@ export async function moveThereAndBack(
       const slots = all
         .filter((slot) => stored.map.slots[slot] === leg.from)
         .sort((one, other) => one - other)
-      const result = await mover.attempt(stored, { ...leg, slots }, { isPartial })
+      const result = await mover.attempt(stored, { ...leg, slots })
       stored = result.stored
       if (result.rejection !== undefined) return result.rejection
       await mover.betweenParts()
@@ -132,8 +132,8 @@ export async function moveThereAndBack(
 
   // A part may be rejected although the whole is valid, so the remaining parts then move together.
   let done = 0
-  while (done < parts.length - 1 && (await roundTrip(parts[done]!, true)) === undefined) done++
-  const rejection = await roundTrip(parts.slice(done).flat(), false)
+  while (done < parts.length - 1 && (await roundTrip(parts[done]!)) === undefined) done++
+  const rejection = await roundTrip(parts.slice(done).flat())
   if (rejection !== undefined) throw rejection
   return stored
 }
