@@ -105,6 +105,13 @@ test.for([
   if (primary === undefined) expect(table.exclusionReason(1, 0)).toBe('another-epoch')
 })
 
+test('a standby that is listed first serves reads at once, even if it responds after the primary', () => {
+  const table = new ServerTable(2, 10_000)
+  table.recordReport(1, says(true, 1, 100), 0)
+  table.recordReport(0, says(false, 1, 100), 0)
+  expect([table.primary, table.exclusionReason(0, 0)]).toEqual([1, undefined])
+})
+
 test('any host of the primary URL may be the primary without a promotion', () => {
   const table = new ServerTable(2, 10_000, 2)
   table.markUnreachable(0)

@@ -41,6 +41,8 @@ export interface ServerReport {
 
 interface Server {
   report: ServerReport | undefined
+  /** When the query for `report` was sent. */
+  sentAtMs: number
   /** The latest probe failed. */
   isUnreachable: boolean
   /** The server is known to hold everything committed before this time. */
@@ -75,6 +77,7 @@ export class ServerTable {
   constructor(count: number, lagMsMax: number, primaryCount = 1) {
     this.#servers = Array.from({ length: count }, () => ({
       report: undefined,
+      sentAtMs: Number.NEGATIVE_INFINITY,
       isUnreachable: false,
       freshAtMs: Number.NEGATIVE_INFINITY,
       mismatch: undefined,
@@ -111,6 +114,7 @@ export class ServerTable {
     const isFirstContact = server.report === undefined && !server.isUnreachable
     if (report.isUnordered && report.isPrimary && index === 0 && isFirstContact) this.#primary = 0
     server.report = report
+    server.sentAtMs = sentAtMs
     server.isUnreachable = false
     this.#choosePrimary()
     if (index === this.#primary) this.#sample(sentAtMs, report.position)
@@ -166,7 +170,11 @@ export class ServerTable {
     for (const index of this.#servers.keys()) {
       if (rank(index) > rank(this.#primary)) this.#primary = index
     }
-    if (this.#primary !== before) this.#samples = []
+    if (this.#primary !== before) {
+      // Another server's report may be what shows that this one is the primary.
+      const chosen = this.#servers[this.#primary ?? -1]
+      this.#samples = chosen ? [{ atMs: chosen.sentAtMs, position: chosen.report!.position }] : []
+    }
     for (const server of this.#servers) server.mismatch = server.report && this.#mismatchOf(server.report)
   }
 
