@@ -1,7 +1,7 @@
 import { type Indexed, IndexedSet } from '../../foundation/collections/indexed-set.ts'
 import type { Probe } from './probe.ts'
 import { ReadBarriers } from './read-barriers.ts'
-import type { ServerReport } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
 import { SpeculativeReads, type SpeculativeResult } from './speculative-reads.ts'
 
 /** A database connection, with the role and log position that its server reported when the connection was opened. */

@@ -1,6 +1,6 @@
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { withoutSpans } from '../../tracing/own-io.ts'
-import type { ServerReport } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
 
 const POLL_BACKOFF: Backoff = { firstMs: 1, maxMs: 8 }
 const PENDING_QUERIES_MAX = 2

@@ -1,4 +1,4 @@
-import type { ServerReport } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
 
 /** What the reports of one server have shown over time. */
 interface History {

@@ -1,5 +1,5 @@
 import type { Probe } from './probe.ts'
-import type { ServerReport } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
 
 /**
  * A barrier is an object whose reads must see everything committed before it was created. This class finds a log

@@ -3,7 +3,7 @@ import { handlerScopes } from '../../foundation/handler-scope.ts'
 import { MonitoredServers, POLL_MS, pause, RETRY_DELAY_MS } from './monitored-servers.ts'
 import { type Done, type PooledServer, type Read, type ServerConnection, toPromise } from './pooled-server.ts'
 import { isLater, type Position } from './position.ts'
-import type { ServerReport } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
 import type { Limits, ServersDependencies } from './servers-dependencies.ts'
 import { SqlSession, type SqlSessions } from './sql-sessions.ts'
 

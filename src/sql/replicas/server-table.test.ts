@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
-import { type ServerReport, ServerTable } from './server-table.ts'
+import type { ServerReport } from './server-report.ts'
+import { ServerTable } from './server-table.ts'
 
 const says = (isPrimary: boolean, epoch: number, at: number, system = 'shop'): ServerReport => ({
   system,

@@ -6,13 +6,6 @@ import type { ShardTables } from './shard-options.ts'
 
 const SAMPLE_KEYS_MAX = 3
 
-/** A number of rows of one table that have this shard key. A key may be listed more than once. */
-export interface KeyCount {
-  readonly table: string
-  readonly key: string
-  readonly count: number
-}
-
 /** The rows of one table on one shard whose slots another shard owns. */
 export interface MisplacedRows {
   readonly table: string

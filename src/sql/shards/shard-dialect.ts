@@ -3,11 +3,17 @@ import type { Position } from '../replicas/position.ts'
 import type { ShardState } from './discover-map.ts'
 import type { RowCounts, RowReader } from './existing-rows.ts'
 import type { GeneratedColumn } from './id-counters.ts'
-import type { KeyCount } from './misplaced-rows.ts'
 import type { RunningStatement } from './running-statements.ts'
 import type { ShardMap, SlotMove } from './shard-map.ts'
 import type { ShardTables } from './shard-options.ts'
 import type { WriteChecks } from './write-checks.ts'
+
+/** A number of rows of one table that have this shard key. A key may be listed more than once. */
+export interface KeyCount {
+  readonly table: string
+  readonly key: string
+  readonly count: number
+}
 
 export type WarnOnce = (event: LogEventName, message: string) => void
 

@@ -1,4 +1,4 @@
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import { lastNumbers } from './gtid-set.ts'
 
 type Gtids = NonNullable<ServerReport['gtids']>

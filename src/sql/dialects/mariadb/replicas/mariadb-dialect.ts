@@ -1,6 +1,6 @@
 import type { Connection, ConnectionOptions, RowDataPacket } from 'mysql2'
 import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import { systemOfShard } from '../../../shards/shard-map.ts'
 import { explainReportError } from './explain-report-error.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'

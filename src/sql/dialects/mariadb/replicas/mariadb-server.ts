@@ -1,7 +1,7 @@
 import type { Pool, PoolConnection } from 'mysql2'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
 import type { Probe } from '../../../replicas/probe.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import { explainReportError } from './explain-report-error.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 import { rowsOf } from './statement.ts'

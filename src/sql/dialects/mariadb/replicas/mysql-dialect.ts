@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { Row } from '../../../replicas/probe.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 import { intervalsOf, lastNumbers } from './gtid-set.ts'
 

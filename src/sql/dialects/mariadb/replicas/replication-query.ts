@@ -1,6 +1,6 @@
 import { codeOf } from '../../../../foundation/error-details.ts'
 import type { Row } from '../../../replicas/probe.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
 const THREAD_COLUMN = /^(replica|slave)_(io|sql)_running$/i

@@ -1,5 +1,5 @@
 import type { RowCounts } from '../../../shards/existing-rows.ts'
-import type { KeyCount } from '../../../shards/misplaced-rows.ts'
+import type { KeyCount } from '../../../shards/shard-dialect.ts'
 import type { ShardTables } from '../../../shards/shard-options.ts'
 import { exactOf, idOf, pagesOf } from './moving-pages.ts'
 import { quoted, type RunSql, readKeys } from './sharded-tables.ts'

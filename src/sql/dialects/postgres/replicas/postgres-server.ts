@@ -1,7 +1,7 @@
 import type { Pool, PoolClient } from 'pg'
 import type { UrlPool } from '../../../../drivers/postgres/url-pool.ts'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import { probeOf, ReportQuery, readReport } from './probe-queries.ts'
 
 export class PostgresServer extends PooledServer<PoolClient> {

@@ -1,6 +1,6 @@
 import type { Client, ClientBase, ClientConfig } from 'pg'
 import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
-import type { ServerReport } from '../../../replicas/server-table.ts'
+import type { ServerReport } from '../../../replicas/server-report.ts'
 import type { ExtraStatement } from '../pipeline.ts'
 
 const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint::text as started,

@@ -1,5 +1,5 @@
 import type { RowCounts } from '../../../shards/existing-rows.ts'
-import type { KeyCount } from '../../../shards/misplaced-rows.ts'
+import type { KeyCount } from '../../../shards/shard-dialect.ts'
 import { slotOf } from '../../../shards/shard-map.ts'
 import type { ShardTables } from '../../../shards/shard-options.ts'
 import { fetchAll } from './move-rows.ts'
