@@ -223,7 +223,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     const call = this.#writeOptions(options)
     const encoding = this.#isPlain
       ? encodeJson(value)
-      : this.#encode(stored, value, call?.ifVersion, call as SqlCallOptions)
+      : this.#encode(stored, value, options ?? {}, call as SqlCallOptions)
     const send = (bytes: Uint8Array, left: typeof call): Promise<Written> =>
       this.#inSpan('put', () =>
         this.#admitWrite({ hasPut: true, tx: options?.tx }, left, (rest) =>
@@ -536,17 +536,26 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
   }
 
   /** A write that depends on a version follows a read, so it keeps the stored fields that the schema hid from that read. */
-  #encode(key: Uint8Array, value: unknown, ifVersion: Version | undefined, call: SqlCallOptions | undefined) {
+  #encode(
+    key: Uint8Array,
+    value: unknown,
+    read: Pick<PutOptions, 'ifVersion' | 'replaces'>,
+    call: SqlCallOptions | undefined,
+  ) {
     const encoding = this.#codec.encode(value as Value)
     const schema = this.#jsonSchema
-    if (schema === undefined || ifVersion === undefined || ifVersion === absent) return encoding
+    const followsRead = read.replaces !== undefined || (read.ifVersion ?? absent) !== absent
+    if (schema === undefined || !followsRead) return encoding
     const { signal, timeoutMs, tx } = call ?? {}
     return Promise.resolve(encoding).then(async (bytes) => {
       const stored = await this.#admit(this.#readKind, { signal, timeoutMs, ...(tx && { tx }) }, (left) =>
         this.#store.get(key, left),
       )
       // Another version is merged too, so that a retry with an idempotency key sends the same bytes.
-      return stored.exists ? withUnknownFields(schema, stored.value, bytes) : bytes
+      let merged = bytes
+      for (const each of stored.exists ? (stored.siblings ?? [stored.value]) : [])
+        merged = await withUnknownFields(schema, each, merged)
+      return merged
     })
   }
 
@@ -564,7 +573,7 @@ export class Keyspace<Value, Indexes = AnyIndexes, SchemaInput = never> {
     return {
       kind: 'put',
       key,
-      value: await this.#encode(key, operation.value, ifVersion, call),
+      value: await this.#encode(key, operation.value, { ifVersion }, call),
       ...(ttlMs !== undefined && { ttlMs }),
       ...(lease !== undefined && { lease }),
     }

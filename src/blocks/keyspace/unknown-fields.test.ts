@@ -84,7 +84,7 @@ test('a changed item keeps its fields if its id identifies it', async () => {
   const line = (id: string, count: number, rest = {}) => ({ count, id, ...rest })
   const stored = [line('a', 1), line('b', 1, { isGift: true })]
   expect(await rewrite(Lines, stored, [line('b', 2)])).toEqual([line('b', 2, { isGift: true })])
-  await expect(rewrite(Lines, stored, [line('c', 1)])).rejects.toMatchObject({ code: 'invalid' })
+  expect(await rewrite(Lines, stored, [line('c', 1)])).toEqual([line('c', 1)])
 })
 
 test('an object never inherits the fields of the one that it replaces', async () => {
@@ -106,6 +106,38 @@ test('an item takes its fields to another array, also inside an object that has 
   expect(await rewrite(Board, board([a, b], []), board([card('b')], [card('a')]))).toEqual(board([b], [a]))
   expect(await rewrite(Board, board([a, b], []), board([card('b')], []))).toEqual(board([b], []))
   await expect(rewrite(Board, board([a], []), board([], [card('A')]))).rejects.toThrow('todo[].due')
+})
+
+test('items that differ only in unknown fields are never confused', async () => {
+  const Lines = z.array(z.object({ id: z.string(), count: z.number() }))
+  const line = (count: number, rest = {}) => ({ id: 'shirt', count, ...rest })
+  const [small, large] = [line(1, { size: 'S' }), line(1, { size: 'L' })]
+  expect(await rewrite(Lines, [small, large], [line(1), line(1)])).toEqual([small, large])
+  await expect(rewrite(Lines, [small, large], [line(1)])).rejects.toMatchObject({ code: 'invalid' })
+  const edited = rewrite(Lines, [small, { ...large, count: 2 }], [line(2), line(2)])
+  await expect(edited).rejects.toMatchObject({ code: 'invalid' })
+})
+
+test('an item with an id can be replaced by another, or be edited while it moves', async () => {
+  const Tasks = z.array(z.object({ id: z.number(), isDone: z.boolean() }))
+  const Board = z.object({ todo: Tasks, done: Tasks })
+  const stored = { todo: [{ id: 1, isDone: false, note: 'call' }], done: [] }
+  const other = { todo: [{ id: 2, isDone: false }], done: [] }
+  expect(await rewrite(Board, stored, other)).toEqual(other)
+  const moved = await rewrite(Board, stored, { todo: [], done: [{ id: 1, isDone: true }] })
+  expect(moved).toEqual({ todo: [], done: [{ id: 1, isDone: true, note: 'call' }] })
+})
+
+const Users = z.array(z.object({ id: z.number() }))
+test.for([
+  ['sorts', Users.transform((users) => users.toSorted((a, b) => a.id - b.id))],
+  ['filters', Users.transform((users) => users.filter(({ id }) => id > 1))],
+  ['generates ids', z.array(z.object({ key: z.string().default(() => crypto.randomUUID()) }))],
+] as const)('a schema that %s cannot lose or misplace unknown fields', async ([, schema]) => {
+  const stored = [{ id: 2, isAdmin: true }, { id: 1 }]
+  await expect(rewrite<unknown>(schema, stored, schema.parse(stored))).rejects.toThrow(
+    'which the schema lacks',
+  )
 })
 
 test('a field that the schema has renamed does not override the new value', async () => {
