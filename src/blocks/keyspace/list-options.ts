@@ -6,7 +6,7 @@ export interface ListedEntry<Value> {
   readonly key: string
   readonly value: Value
   readonly version: Version
-  /** All values of the key, if it has siblings. `value` is one of them. */
+  /** All values of the key, if it has siblings. `value` is one of them. To replace them, `get` the key. */
   readonly siblings?: readonly Value[]
 }
 

@@ -119,5 +119,7 @@ export function remoteSummary(nodes: readonly RemoteNode[]): Cell {
     const tone = statuses.length === nodes.length ? 'quiet' : 'warn'
     return { text: `node ${leader.node} leads in term ${leader.term}; ${up}`, tone }
   }
+  if (statuses.every(({ not_admitted }) => not_admitted !== undefined))
+    return { text: `the cluster is unavailable: no node that answers is admitted yet; ${up}`, tone: 'bad' }
   return { text: `the cluster is unavailable: no leader has a majority; ${up}`, tone: 'bad' }
 }

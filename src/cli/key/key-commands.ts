@@ -2,6 +2,7 @@ import { buffer } from 'node:stream/consumers'
 import type { Command } from 'commander'
 import { decodeKey, encodeBound, encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { prefixEnd, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { checkDepthIfJson } from '../../foundation/json/json-depth.ts'
 import { getEach } from '../../ports/key-value/get-each.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
@@ -113,11 +114,17 @@ async function get(context: CommandContext, key: string, options: GlobalOptions)
     const fields = { key, exists: true, version, context: found.context }
     return writeData(context, siblings.map((sibling) => jsonLine(fields, sibling)).join(''))
   }
-  for (const sibling of siblings.slice(1)) {
+  for (const sibling of found.siblings ?? []) {
     say(context, `${context.styles.stderr('warn', 'sibling')}  ${printableShown(showValue(sibling))}`)
   }
   if (found.context !== undefined)
     say(context, `${context.styles.stderr('quiet', 'context')}  ${found.context}`)
+  if (siblings.length > 1) {
+    throw new DureError(
+      'unsupported',
+      `asked for the value of ${JSON.stringify(key)}, but it has ${siblings.length} siblings: get them all with --json, or merge them and put the result with --replaces CONTEXT`,
+    )
+  }
   // A pipe or a file gets the stored bytes unchanged.
   if (!context.shell.stdout.isTTY) return writeData(context, value)
   return writeData(context, `${printableShown(showValue(value))}\n`)

@@ -95,9 +95,13 @@ test('the commands choose no kind, and show and replace siblings by their contex
   for (const value of ['2', '3']) await inNotes('put', 'a', value, '--replaces', context)
   for (const args of [['get', 'a'], ['list']])
     expect((await lines(...args)).map(({ value }) => value).sort()).toEqual([2, 3])
+  const ambiguous = await inNotes('get', 'a')
+  expect(ambiguous).toMatchObject({ code: 64, stdout: '' })
+  expect(ambiguous.stderr).toMatch(/sibling +[23]\nsibling +[23]\ncontext .*has\s2\ssiblings/s)
   await inNotes('put', 'a', '4', '--replaces', (await lines('get', 'a'))[0].context)
   await inNotes('delete', 'a', '--replaces', context)
   expect(await lines('list')).toMatchObject([{ value: 4 }])
+  expect(await inNotes('get', 'a')).toMatchObject({ code: 0, stdout: '4' })
 })
 
 async function ttlsOf(keyspace: string): Promise<Record<string, number>> {

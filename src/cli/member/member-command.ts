@@ -294,7 +294,7 @@ async function replace(
   const quiet: GlobalOptions = { ...options, json: false }
   let removal: Removal | undefined
   await replaceMember(
-    { dead, node, where: whereOptions(options) },
+    { dead, node, where: whereOptions(options), force },
     {
       knownNodes: () => knownNodes(context, directory, options),
       isUsedUp: (number) => isUsedUp(context, number, options),

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { DureError } from '../../foundation/errors.ts'
 import { type ReplacementSteps, replaceMember } from './replace-member.ts'
 
-const replacement = { dead: 3, node: 6, where: ' --directory ./data/three' }
+const replacement = { dead: 3, node: 6, where: ' --directory ./data/three', force: false }
 
 /** A fake cluster that accepts every step. `asked` records the steps. */
 function stepsOf(found: Partial<ReplacementSteps> = {}) {
@@ -63,6 +63,21 @@ test('a removal that is refused says that the new node votes, and what is left t
       'asked to replace node 3 by node 6: node 6 was added and votes, but the removal of node 3 was not completed (asked to remove node 3: start node 2 first). What is left to do: dure member remove 3 --directory ./data/three',
   })
   expect(asked).toEqual(['add', 'promote'])
+})
+
+test('a removal that only --force overrides suggests the command with it', async () => {
+  const refused = new DureError('unavailable', 'start node 3, or accept the loss with --force')
+  const { steps } = stepsOf({ remove: failing(refused) })
+  await expect(replaceMember({ ...replacement, where: '' }, steps)).rejects.toThrow(
+    'What is left to do: resolve that and run dure member remove 3, or accept the risk with dure member remove 3 --force',
+  )
+})
+
+test.for(['promote', 'remove'])('a forced replacement that fails to %s keeps --force', async (step) => {
+  const { steps } = stepsOf({ [step]: failing(new DureError('timeout', 'no response')) })
+  await expect(replaceMember({ ...replacement, force: true }, steps)).rejects.toThrow(
+    /dure member remove 3 --force --directory \.\/data\/three$/,
+  )
 })
 
 test('a removal that may have happened keeps its outcome: unknown', async () => {

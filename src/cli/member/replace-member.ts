@@ -1,3 +1,4 @@
+import { offersForce } from '../../cluster/wire/peer-errors.ts'
 import { reasonOf } from '../../foundation/after-change.ts'
 import { DureError } from '../../foundation/errors.ts'
 
@@ -8,6 +9,8 @@ export interface Replacement {
   readonly node: number
   /** Options to append to suggested commands so that they select the same cluster. Empty for the default one. */
   readonly where: string
+  /** Whether the removal was asked for with `--force`. */
+  readonly force: boolean
 }
 
 /** The steps of a replacement. Each change is idempotent. */
@@ -29,7 +32,7 @@ export interface ReplacementSteps {
  * was done and what is left.
  */
 export async function replaceMember(replacement: Replacement, steps: ReplacementSteps): Promise<void> {
-  const { dead, node, where } = replacement
+  const { dead, node, where, force } = replacement
   const known = await steps.knownNodes()
   // Check before adding anything: a mistyped id would leave the cluster with an extra voter.
   if (!known.includes(dead) && !(await steps.isUsedUp(dead))) {
@@ -39,7 +42,8 @@ export async function replaceMember(replacement: Replacement, steps: Replacement
     )
   }
   await steps.add()
-  const removal = `dure member remove ${dead}${where}`
+  const forced = `dure member remove ${dead} --force${where}`
+  const removal = force ? forced : `dure member remove ${dead}${where}`
   try {
     await steps.promote()
   } catch (error) {
@@ -52,10 +56,11 @@ export async function replaceMember(replacement: Replacement, steps: Replacement
   try {
     await steps.remove()
   } catch (error) {
+    const needsForce = !force && error instanceof DureError && offersForce(error.message)
     throw halfDone(replacement, error, {
       done: `node ${node} was added and votes`,
       open: `the removal of node ${dead}`,
-      left: removal,
+      left: needsForce ? `resolve that and run ${removal}, or accept the risk with ${forced}` : removal,
     })
   }
 }

@@ -26,6 +26,8 @@ export interface NodeStatus {
   readonly slow?: readonly number[]
   /** Present while a write to this node's log has been pending for five seconds. */
   readonly disk_hung?: true
+  /** Present until the cluster has admitted this node's new data directory: what the node waits for. */
+  readonly not_admitted?: string
   readonly members: readonly MemberStatus[]
   readonly version: string
   /** The last log index at which this node's rows were verified to match the others'; 0 if none yet. */

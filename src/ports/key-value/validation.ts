@@ -104,8 +104,8 @@ export function validatePutOptions(
 function checkReplicationOptions({ acknowledge, replaces }: WriteOptions, isSupported: boolean): void {
   if (replaces !== undefined && (!isSupported || typeof replaces?.context !== 'string')) {
     refuseArgument(
-      '`replaces` is not an entry of a keyspace with siblings',
-      'pass the entry that get returned; in a keyspace with a leader, use ifVersion instead',
+      isSupported ? '`replaces` has no context' : '`replaces` is set, but this store keeps no siblings',
+      'in a keyspace with siblings, pass the entry that get returned, not one from list; in a keyspace with a leader, use ifVersion instead',
     )
   }
   if (acknowledge === undefined) return

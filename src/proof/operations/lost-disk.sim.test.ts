@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import { isLong } from '../../../test/support/size.ts'
 import { sleep } from '../../blocks/core/block-context.ts'
+import { notReadyBecause } from '../../cluster/node/membership/readiness.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { nodeId } from '../../foundation/ids.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
@@ -109,6 +110,22 @@ test('a cluster forms only once all founders have met, and a disk may be lost be
     await scene.pause(3_000)
     await scene.start(2, 3)
     await scene.write()
+  }))
+
+test('calls, the status and the readiness name the founder that is missing', () =>
+  simulate(1, [1, 2, 3], async (scene) => {
+    await scene.start(1, 2)
+    await scene.pause(1_000)
+    const reason = /node [12] is waiting for admission, [^;]*founders have met: start node 3/
+    await expect(scene.write()).rejects.toThrow(reason)
+    for (const { status } of scene.operator.nodes.running) {
+      expect(status.system_group.warning).toMatch(reason)
+      expect(notReadyBecause(status)).toMatch(reason)
+    }
+    await scene.start(3)
+    await scene.write()
+    await scene.pause(1_000)
+    for (const { status } of scene.operator.nodes.running) expect(status.not_admitted).toBeUndefined()
   }))
 
 test.each(seeds(isLong ? 200 : 20))(

@@ -27,6 +27,7 @@ export type WatchedStatus = Pick<
   | 'unreachable'
   | 'copies_differ'
   | 'disk_hung'
+  | 'not_admitted'
   | 'partitions'
   | 'members'
   | 'keyspaces'
@@ -149,7 +150,7 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     add('the disk hangs: repair it, or replace this node', 'the disk works again', DURATION_MS_MIN)
   else if (status.leader_id === null) {
     add(
-      'no leader is known: a majority of the nodes is down or unreachable',
+      `no leader is known: ${status.not_admitted ?? 'a majority of the nodes is down or unreachable'}`,
       'there is a leader again',
       DURATION_MS_MIN,
     )

@@ -56,10 +56,27 @@ test('without a key function, an add needs a key, and the jobs of bare producers
   await using dure = await testDure({ realWaitMs: 0 })
   const queue = dure.queue<number>('syncs', { perKey })
   await expect(queue.add(1)).rejects.toThrow('has perKey, but the job has no key')
+  await expect(queue.addMany([1, 2])).rejects.toThrow('has perKey, but the job has no key')
   await dure.queue('syncs').addMany([1, 2])
   await queue.work(() => dure.sleep(1_000), { concurrency: 10 })
   await dure.advance(500)
   expect(await queue.count()).toMatchObject({ running: 1, waiting: 1 })
+})
+
+test('the jobs of a run without a key share one, and the run gets their results', async () => {
+  await using dure = await testDure({ realWaitMs: 0 })
+  const queue = dure.queue<number, string>('syncs', { perKey })
+  const saga = dure.saga('sync', (steps) => steps.jobs('all', queue, [1, 2]))
+  const sync = async (job: { key?: string | undefined; data: number }): Promise<string> => {
+    await dure.sleep(1_000)
+    return `${job.key} ${job.data}`
+  }
+  await Promise.all([saga.work(), queue.work(sync, { concurrency: 10 })])
+  const run = await saga.start(undefined, { id: 'a' })
+  await dure.advance(500)
+  expect(await queue.count()).toMatchObject({ running: 1, waiting: 1 })
+  await dure.advance(10_000)
+  expect(await run.result({ waitMs: 0 })).toEqual(['(no key) 1', '(no key) 2'])
 })
 
 test.for(['before', 'after'])(

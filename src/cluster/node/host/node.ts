@@ -361,9 +361,11 @@ export class EmbeddedNode {
   /** The node's status, with the leader, term and log indexes of the system group. */
   get status(): NodeStatus {
     const warnings = this.#options.warnings?.() ?? []
+    const { outage } = this.#admissionGate
     return {
       ...this.#statusOf(groupId(0)),
       ...this.#keyspaceHealth().status(this.#catchUp.replicas),
+      ...(outage !== undefined && { not_admitted: outage }),
       ...(warnings.length > 0 && { warnings }),
     }
   }
@@ -508,7 +510,8 @@ export class EmbeddedNode {
   }
 
   #keyspaceHealth(): KeyspaceHealth {
-    return new KeyspaceHealth(this.#system, this.#leaderless, this.#backlogs, this.#runtime.network)
+    const { outage } = this.#admissionGate
+    return new KeyspaceHealth(this.#system, this.#leaderless, this.#backlogs, this.#runtime.network, outage)
   }
 
   #statusOf(id: GroupId): GroupStatus {

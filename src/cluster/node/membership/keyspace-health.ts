@@ -49,6 +49,7 @@ export class KeyspaceHealth {
     leaderless: Leaderless,
     backlogs: LeaderlessBacklogs,
     network: Network,
+    admissionOutage: string | undefined,
   ) {
     this.#keyspaces = stateMachine.keyspaces
     this.#leaderless = leaderless
@@ -65,7 +66,8 @@ export class KeyspaceHealth {
     this.#live = this.#members.filter(
       (node) => node === raft.id || (network.isReachable(endpoint(node)) && !silent.includes(node)),
     )
-    if (this.#voters.length > 0 && !this.#hasMajority(this.#voters)) {
+    if (admissionOutage !== undefined) this.#clusterOutage = admissionOutage
+    else if (this.#voters.length > 0 && !this.#hasMajority(this.#voters)) {
       this.#clusterOutage = `${CLUSTER_LOST_MAJORITY}, or this node is cut off from it (${this.#describe(this.#voters)})`
     } else if (!hasLeader) this.#clusterOutage = 'the cluster is electing a leader, or has lost its majority'
   }

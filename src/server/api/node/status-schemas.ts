@@ -100,6 +100,10 @@ export const nodeStatus = z.object({
     description:
       'Members that decline to lead because they are much slower than their peers. Absent if there are none.',
   }),
+  not_admitted: z.string().optional().meta({
+    description:
+      'Present until the cluster has admitted the new data directory of this node: what it waits for.',
+  }),
   disk_hung: z.literal(true).optional().meta({
     description: 'Present while a write to the log of this node has been pending for five seconds.',
   }),

@@ -7,6 +7,7 @@ import type { Admission } from '../../../storage/identity/identity.ts'
 import { REPLACE_NODE } from '../../../storage/identity/replace-node.ts'
 import { saveAdmission } from '../../../storage/identity/save-admission.ts'
 import type { Envelope, Request } from '../../../wire/envelope/envelope.ts'
+import { AWAITS_ADMISSION } from '../../../wire/peer-errors.ts'
 import { foundersOf, type NodeOptions } from '../../options/node-options.ts'
 import type { OpenRequests, Reply } from '../../routing/open-requests.ts'
 import type { Router } from '../../routing/router.ts'
@@ -58,6 +59,12 @@ export class AdmissionGate {
   /** What is durable in the identity file. Peers read it in the node's status. */
   get admission(): Admission | undefined {
     return this.#admission
+  }
+
+  /** Why the node cannot serve and what to do, or `undefined` once it is admitted. */
+  get outage(): string | undefined {
+    if (!this.#isWaiting) return undefined
+    return `node ${this.#dependencies.options.nodeId} ${AWAITS_ADMISSION}, because ${this.#whyWaiting()}`
   }
 
   /** Whether the node may handle this envelope from another member. */
@@ -201,7 +208,7 @@ export class AdmissionGate {
     const silent = founders.filter((node) => node !== options.nodeId && !this.#peers.has(node))
     return silent.length > 0
       ? `the data directory is new, and a cluster forms only once all its founders have met: start node ${silent.join(', node ')}`
-      : 'the founders do not agree on who they are: give all of them the same --members and an empty directory'
+      : 'the founders have not agreed on who they are: if this lasts, give all of them the same --members and an empty directory'
   }
 
   #refusal(witness: NodeId): DureError {

@@ -43,4 +43,8 @@ test('a put without replaces drops no value, and a list hides no sibling', async
   expect(await listed({ limit: 3, pageSize: 2 })).toEqual(['milk', 'left,right', 'tea'])
   expect(await listed({ reverse: true, pageSize: 1 })).toEqual(['tea', 'left,right', 'milk'])
   await expect(carts.query({ where: (value) => value === 'right' })).rejects.toThrow('has 2 siblings')
+  const [entry] = await Array.fromAsync(carts.list({ prefix: 'b' }))
+  await expect(carts.put('b', 'both', { replaces: entry as never })).rejects.toThrow(
+    /has no context.*the entry that get returned, not one from list/,
+  )
 })
