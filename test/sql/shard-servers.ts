@@ -35,7 +35,10 @@ export interface ShardServer {
 }
 
 async function startPostgres(cleanup: AsyncDisposableStack): Promise<ShardServer> {
-  const admin = cleanup.use(await testPostgres({ replicas: 0 })).urls[0]!
+  return postgresAt(cleanup.use(await testPostgres({ replicas: 0 })).urls[0]!, cleanup)
+}
+
+export function postgresAt(admin: string, cleanup: AsyncDisposableStack): ShardServer {
   let count = 0
   return {
     administer: (text) => ask(admin, text),

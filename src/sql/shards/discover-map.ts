@@ -51,6 +51,7 @@ export function discoverMap(
     changedAt,
     places,
     ...(stored?.tables && { tables: stored.tables }),
+    ...(stored?.keyTypes && { keyTypes: stored.keyTypes }),
     ...(stored?.scanned && { scanned: stored.scanned }),
     ...(stored?.copies && { copies: stored.copies }),
     ...(stored?.unverified && { unverified: stored.unverified }),

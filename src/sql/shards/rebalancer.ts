@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util'
 import { DureError } from '../../foundation/errors.ts'
+import { type Declaration, readDeclaration, withoutRetyped } from './declared-tables.ts'
 import { newestVersion, type ShardStates } from './discover-map.ts'
 import { checkEmpty, refuseNullKeys, shardsToDrain } from './drain-checks.ts'
 import { checkReferenceRows } from './existing-rows.ts'
@@ -19,7 +21,7 @@ import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { movesTo, type ShardMap, type ShardMaps, type SlotMove, type StoredMap } from './shard-map.ts'
 import type { ShardRebalanceOptions, ShardTables } from './shard-options.ts'
 import { refuseUnowned } from './verify-move.ts'
-import { installWriteChecks, planWriteChecks, withoutUnchecked } from './write-checks.ts'
+import { type CheckPlans, installWriteChecks, planWriteChecks, withoutUnchecked } from './write-checks.ts'
 
 export interface RebalancerDependencies {
   readonly dialect: ShardDialect
@@ -45,11 +47,14 @@ export class Rebalancer {
 
   /** Spreads the hash slots over `shards`, and returns the resulting map. */
   async run(
-    tables: ShardTables,
+    given: ShardTables,
     shards: readonly string[],
     options: ShardRebalanceOptions,
   ): Promise<StoredMap> {
-    let stored = await this.#resolve(tables)
+    const { map } = await this.#dependencies.prepareAll()
+    const declaration = await readDeclaration(this.#dialect, map, given)
+    const { tables } = declaration
+    let stored = await this.#resolve(map, tables)
     const drained = shardsToDrain(options.without ?? [], this.#dialect.shards, stored.map)
     const moves = movesTo(stored.map, shards)
     const { check, countRows, runningStatements } = this.#dialect
@@ -61,8 +66,11 @@ export class Rebalancer {
     }
     for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
     await this.#checkDeclared(stored.map, tables, moves, options)
-    stored = await this.#declare(stored, tables)
+    const plans = await planWriteChecks(this.#dialect.shards, this.#dialect.writeChecks, tables)
+    stored = await this.#declare(stored, declaration, plans)
     await separateIds(this.#dialect, stored.map, tables, moves)
+    // This follows the refusal of duplicate ids, because on PostgreSQL a check prevents renumbering a misplaced row.
+    await installWriteChecks(this.#dialect.writeChecks, plans)
     stored = await this.#placeRows(stored, tables, drained, options)
     for (const move of moves) {
       const parts = partsOf(move, stored.map, tables, await countRows(move.from))
@@ -112,16 +120,12 @@ export class Rebalancer {
     if (misplaced !== 'move') refuseMisplaced(found)
   }
 
-  /** Stores the shard keys, and gives every table its write check. */
-  async #declare(before: StoredMap, tables: ShardTables): Promise<StoredMap> {
-    const { shards, writeChecks } = this.#dialect
-    const { map } = before
-    const plans = await planWriteChecks(shards, writeChecks, tables)
-    const scanned = withoutUnchecked(keptKeys(tables, map.scanned), plans, map)
-    const isSame = JSON.stringify([map.tables, map.scanned]) === JSON.stringify([tables, scanned])
-    const stored = isSame ? before : await this.#replace(before, { ...map, tables, scanned })
-    await installWriteChecks(writeChecks, plans)
-    return stored
+  /** Stores the shard keys, and forgets the scans that may be outdated. */
+  async #declare(stored: StoredMap, declaration: Declaration, plans: CheckPlans): Promise<StoredMap> {
+    const { map } = stored
+    const unchanged = keptKeys(withoutRetyped(declaration, map.keyTypes), map.scanned)
+    const declared = { ...map, ...declaration, scanned: withoutUnchecked(unchanged, plans, map) }
+    return isDeepStrictEqual(declared, map) ? stored : this.#replace(stored, declared)
   }
 
   /**
@@ -160,8 +164,7 @@ export class Rebalancer {
   }
 
   /** Recovers an interrupted move between shards, and returns the shard map that the shards' own records confirm. */
-  async #resolve(tables: ShardTables): Promise<StoredMap> {
-    const { map } = await this.#dependencies.prepareAll()
+  async #resolve(map: ShardMap, tables: ShardTables): Promise<StoredMap> {
     const version = map.version + 1
     // Recover the interrupted move that the shard map records, except in two cases. The target shard may have been
     // removed from the configuration, which is allowed if it owns no slots. Or the shards may be at a newer version, in
@@ -193,7 +196,10 @@ export class Rebalancer {
     } catch (error) {
       // Report the original error. If recovery fails too, the move stays in the shard map, and the next rebalance
       // repeats the recovery and reports why it fails.
-      const resolved = await this.#resolve(tables).catch(() => undefined)
+      const resolved = await this.#dependencies
+        .prepareAll()
+        .then(({ map }) => this.#resolve(map, tables))
+        .catch(() => undefined)
       if (resolved === undefined || !(error instanceof DureError && error.code === 'invalid')) throw error
       return { stored: resolved, rejection: error }
     }

@@ -46,6 +46,11 @@ export interface ShardDialect extends RowReader {
     slots: readonly number[],
     onKey: (found: KeyCount) => void,
   ) => Promise<void>
+  /** Lists the shard's tables, each with the type of its shard key if `tables` names one of its columns. */
+  readonly readKeyTypes: (
+    shard: string,
+    tables: ShardTables,
+  ) => Promise<ReadonlyMap<string, string | undefined>>
   /** Counts the rows whose shard key is null, in the same tables as `countKeysIn`. */
   readonly countNullKeys: (shard: string, tables: ShardTables) => Promise<RowCounts>
   /** Throws if the schemas of the two shards would keep rows from being copied exactly. */

@@ -34,6 +34,9 @@ export interface SlotMove {
   readonly slots: readonly number[]
 }
 
+/** For each sharded table, the types of its shard key. The shards have several only during a migration. */
+export type KeyTypes = Readonly<Record<string, readonly string[]>>
+
 export interface ShardMap {
   /** The shard map's version, which increases with each move of rows between shards. */
   readonly version: number
@@ -47,8 +50,9 @@ export interface ShardMap {
    */
   readonly places: Readonly<Record<string, readonly [epoch: number, at: string]>>
   readonly move?: SlotMove
-  /** The `tables` argument of the last `rebalance`, which names the shard key column of each table. */
+  /** The shard key column of each table that `rebalance` has declared. */
   readonly tables?: ShardTables
+  readonly keyTypes?: KeyTypes
   /** The shard keys by which a scan has found no misplaced row, while the shards were refusing new ones. */
   readonly scanned?: ShardTables
   /** The tables that had the same rows on every shard at first use. Searches take them for reference tables. */

@@ -5,6 +5,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { DatabaseDependencies } from '../replicas/replica-options.ts'
 import { discoverMap, newestVersion, type ShardState, type ShardStates } from './discover-map.ts'
 import { adoptingMap, refuseUnverified } from './existing-rows.ts'
+import { refuseMisspelling, rulesOutMisspelling, type SpelledType } from './id-spelling.ts'
 import { Rebalancer } from './rebalancer.ts'
 import type { ShardDialect, WarnOnce } from './shard-dialect.ts'
 import { type ShardMap, ShardMaps, type StoredMap } from './shard-map.ts'
@@ -87,6 +88,14 @@ export class ShardRouter {
     if (map.unverified && !map.tables) refuseUnverified(map.unverified)
     await this.#prepare(map, map.slots[slot]!)
     return map
+  }
+
+  /** Throws if no shard key can hold `id`, which a column of this `type` would print differently. */
+  async checkSpelling(id: string, type: SpelledType): Promise<void> {
+    if (!rulesOutMisspelling((await this.#currentMap()).keyTypes, type)) return
+    // Another process may have declared other types, which does not make the shards reject this map.
+    const { keyTypes } = await this.#reload({ discovers: false })
+    if (rulesOutMisspelling(keyTypes, type)) refuseMisspelling(id, type)
   }
 
   follow(slot: number, first: ShardMap): SlotRoute {

@@ -2,6 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { StatementQueue } from '../replicas/statement-queue.ts'
 import { MoveWaiters, type ReadSlots } from './move-waiters.ts'
 import type { ShardRouter, SlotRoute } from './shard-router.ts'
+import type { PoolIds } from './slot-pools.ts'
 
 /** How many writers ask one shard's pool for a connection at once after a move, so that reads can get one too. */
 const RESUMING_MAX = 8
@@ -47,7 +48,8 @@ export class SlotLocks {
     this.#readSlots = readSlots
   }
 
-  async follow(slot: number): Promise<LockingRoute> {
+  async follow({ slot, latest, misspelledType }: PoolIds): Promise<LockingRoute> {
+    if (misspelledType !== undefined) await this.#router.checkSpelling(latest, misspelledType)
     const current = async () => this.#router.follow(slot, await this.#router.mapFor(slot))
     let route = await current()
     const lock = async ({ tryLock, isClosed }: SlotWriter): Promise<void> => {

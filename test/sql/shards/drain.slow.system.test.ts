@@ -102,7 +102,8 @@ describe.each(dialects)(
       await expect(shop.rebalance(tables, EMPTY_A)).rejects.toThrow('p has rows on a, but is empty on b')
       await b.query('insert into p values (1)')
       await shop.rebalance(tables, EMPTY_A)
-      await expect(shop.rebalance(ORDERS, EMPTY_A)).rejects.toThrow('does not name the shard key column of p')
+      await a.query('create table q (n int)')
+      await expect(shop.rebalance(tables, EMPTY_A)).rejects.toThrow('does not name the shard key column of q')
     })
 
     test('an unknown name in without is refused, but not that of a shard that was drained and removed', async () => {

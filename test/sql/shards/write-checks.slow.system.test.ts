@@ -1,9 +1,16 @@
-import { execFileSync, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import type { Dure } from '../../../src/app/dure.ts'
 import { firstMap, slotOf } from '../../../src/sql/shards/shard-map.ts'
-import { type Database, dialects, newDure, type ShardServer, type Shop } from '../shard-servers.ts'
+import { PostgresServer, requirePostgres, runPostgresProgram } from '../../support/servers/postgres-server.ts'
+import {
+  type Database,
+  dialects,
+  newDure,
+  postgresAt,
+  type ShardServer,
+  type Shop,
+} from '../shard-servers.ts'
 
 const SCHEMA = 'create table orders (customer int, note int); create table products (price int)'
 const tables = { orders: 'customer', products: null }
@@ -81,10 +88,15 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
 
     test('an id that is not spelled as it is stored cannot misplace a row', async () => {
       const hasUuid = isPostgres || name === 'MariaDB'
-      await using shop = await setUp(`${SCHEMA}; create table users (id ${hasUuid ? 'uuid' : 'text'})`, {
-        ...tables,
-        ...(hasUuid && { users: 'id' }),
-      })
+      await using shop = await setUp(
+        `${SCHEMA}; create table users (id ${hasUuid ? 'uuid' : 'text'}); create table tags (name varchar(40))`,
+        {
+          ...tables,
+          // With a text key, `on(id)` accepts every spelling.
+          tags: 'name',
+          ...(hasUuid && { users: 'id' }),
+        },
+      )
       const padded = IDS.find((id) => ownerOf(id) !== ownerOf(`00${id}`))
       await expect(shop.on(`00${padded}`, insert(`'00${padded}'`))).rejects.toThrow(NOT_OWNED)
       if (!hasUuid) return
@@ -295,21 +307,37 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         await (ownerOf(`2020-01-${day}`) === 'a' ? inserting : expect(inserting).rejects.toThrow(NOT_OWNED))
       }
     })
-
-    test.runIf(isPostgres)('a dump restores with its checks and its misplaced rows', async ({ skip }) => {
-      const [{ server_version } = {}] = await a.query('show server_version')
-      const dumpVersion = /\d+/.exec(String(spawnSync('pg_dump', ['--version']).stdout))?.[0]
-      skip(
-        !(Number(dumpVersion) >= Number.parseInt(String(server_version), 10)),
-        "needs the server's pg_dump",
-      )
-      await using _ = await setUp()
-      await a.query(`begin; set local dure.moving = 'on'; ${insert(ON_B)}; commit; ${insert(ON_A)}`)
-      const restored = await server.create()
-      const input = execFileSync('pg_dump', [a.url])
-      execFileSync('psql', ['--set=ON_ERROR_STOP=1', restored.url], { input })
-      expect(await restored.query('select * from orders')).toHaveLength(2)
-      await expect(restored.query(insert(ON_B))).rejects.toThrow(NOT_OWNED)
-    })
   })
 }
+
+// The installed server is used, because `pg_dump` refuses a newer one, such as that of `testPostgres`.
+test.runIf(requirePostgres())(
+  'a dump restores with its checks and its misplaced rows',
+  { timeout: 120_000 },
+  async () => {
+    await using cleanup = new AsyncDisposableStack()
+    const installed = cleanup.use(new PostgresServer())
+    await installed.start()
+    const server = postgresAt(installed.url, cleanup)
+    const [a, b] = [await server.create(), await server.create()]
+    for (const shard of [a, b]) await shard.query(SCHEMA)
+    await using shop = server.open(newDure(), { a: a.url, b: b.url })
+    await shop.rebalance(tables)
+    await a.query(`begin; set local dure.moving = 'on'; ${insert(ON_B)}; commit; ${insert(ON_A)}`)
+    const restore = ({ url }: Database, ...options: string[]) =>
+      runPostgresProgram(
+        'psql',
+        ['--set=ON_ERROR_STOP=1', url],
+        runPostgresProgram('pg_dump', [...options, a.url]),
+      )
+
+    const whole = await server.create()
+    restore(whole)
+    expect(await whole.query('select * from orders')).toHaveLength(2)
+    await expect(whole.query(insert(ON_B))).rejects.toThrow(NOT_OWNED)
+
+    const oneTable = await server.create()
+    expect(() => restore(oneTable, '-t', 'orders')).toThrow('schema "dure_shards" does not exist')
+    expect(await oneTable.query('select * from orders')).toHaveLength(2)
+  },
+)

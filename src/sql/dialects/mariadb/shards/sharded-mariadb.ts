@@ -11,7 +11,7 @@ import { checkMergeable, type GroupAliases } from '../../../shards/mergeable.ts'
 import { withColumnNames } from '../../../shards/renamed-columns.ts'
 import { refuseShadowed } from '../../../shards/shadowed-aliases.ts'
 import type { MoveContext } from '../../../shards/shard-dialect.ts'
-import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
+import type { ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
   checkRebalanceOptions,
@@ -22,6 +22,7 @@ import {
 } from '../../../shards/shard-options.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { SlotLocks } from '../../../shards/slot-locks.ts'
+import { type PoolIds, SlotPools } from '../../../shards/slot-pools.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { markOf } from '../../../shards/write-checks.ts'
 import { FLAVORS, type Flavor } from '../flavor.ts'
@@ -39,7 +40,7 @@ import { checkValues, type MariadbShardResult, mariadbValues } from './order-val
 import { readCatalog } from './read-catalog.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readIdentity, readState } from './shard-schema.ts'
-import { checksumRows, countRows } from './sharded-tables.ts'
+import { checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
 import { mariadbWriteChecks } from './write-checks.ts'
 
@@ -73,9 +74,7 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #driver: Driver
   /** The prototype of the pools created for `on` and `search`. */
   readonly #pool: Pool
-  readonly #pools = new Map<number, Pool>()
-  /** The latest id of each slot. The slot's lock covers all its ids, so any of them is a valid mark. */
-  readonly #ids = new Map<number, string>()
+  readonly #pools = new SlotPools((ids) => this.#createPool(ids))
 
   constructor(options: ShardedMariadbOptions<'mariadb' | 'mysql'>, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
@@ -119,6 +118,8 @@ export class ShardedMariadb implements AsyncDisposable {
         this.#onPrimary(shard, async (connection) => countKeysIn(await sqlRunner(connection), ...asked)),
       countNullKeys: (shard, tables) =>
         this.#onPrimary(shard, async (connection) => countNullKeys(await sqlRunner(connection), tables)),
+      readKeyTypes: (shard, tables) =>
+        this.#onPrimary(shard, async (connection) => readKeyTypes(await sqlRunner(connection), tables)),
       writeChecks: mariadbWriteChecks((shard, run) =>
         this.#onPrimary(shard, async (connection) => run(await sqlRunner(connection))),
       ),
@@ -157,25 +158,7 @@ export class ShardedMariadb implements AsyncDisposable {
    * ID.
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
-    const slot = checkedSlotOf(id)
-    this.#ids.set(slot, String(id))
-    let pool = this.#pools.get(slot)
-    if (pool === undefined) {
-      const follow = () => this.#locks.follow(slot)
-      const of = {
-        slot,
-        flavor: this.#flavor,
-        follow,
-        mark: () => markOf(this.#ids.get(slot)!),
-        serversOf: this.#serversOf,
-      }
-      pool = delegateConnections(
-        Object.create(this.#pool),
-        (config) => new SlotConnection(of, this.#driver, config),
-      )
-      this.#pools.set(slot, pool)
-    }
-    return { pool }
+    return { pool: this.#pools.poolFor(id) }
   }
 
   /**
@@ -249,6 +232,20 @@ export class ShardedMariadb implements AsyncDisposable {
 
   readonly #serversOf = (shard: string): MariadbServers =>
     this.#databases.get(shard)![internal] as MariadbServers
+
+  #createPool(ids: PoolIds): Pool {
+    const of = {
+      slot: ids.slot,
+      flavor: this.#flavor,
+      follow: () => this.#locks.follow(ids),
+      mark: () => markOf(ids.latest),
+      serversOf: this.#serversOf,
+    }
+    return delegateConnections(
+      Object.create(this.#pool),
+      (config) => new SlotConnection(of, this.#driver, config),
+    )
+  }
 
   /** Runs a cross-shard query on one shard. Returns undefined if rows have moved to or from it since `map` was read. */
   async #queryShard(map: ShardMap, shard: string, run: Run): Promise<MariadbShardResult | undefined> {

@@ -109,11 +109,14 @@ async function plan(runSql: RunSql, shard: string, tables: ShardTables): Promise
   const found = await readTriggers(runSql)
   const isMissingFrom = (others: typeof found) => (trigger: (typeof found)[number]) =>
     !others.some(({ table, name }) => table === trigger.table && name === trigger.name)
-  // Drop first, because a renamed table keeps the trigger names that its successor needs. Each statement is a change of
-  // its own, because it commits.
+  // Drop first, because a renamed table keeps the trigger names that its successor needs. A table that is not declared
+  // loses no other trigger. Each statement is a change of its own, because it commits.
   const changes = [
     ...found
       .filter(isMissingFrom(wanted))
+      .filter(
+        ({ table, name }) => Object.hasOwn(tables, table) || wanted.some((other) => other.name === name),
+      )
       .map(({ table, name }) => ({ table, statements: [`drop trigger ${quoted(name)}`] })),
     ...wanted.filter(isMissingFrom(found)).map(({ table, sql }) => ({ table, statements: [sql] })),
   ]

@@ -1,3 +1,5 @@
+import { codeOf } from '../../../../foundation/error-details.ts'
+import { DureError } from '../../../../foundation/errors.ts'
 import type { ShardState } from '../../../shards/discover-map.ts'
 import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
@@ -45,6 +47,18 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   if (row === undefined) return undefined
   const slots = JSON.parse(row.slots!) as number[]
   return { version: Number(row.version), slots, departure: await readDeparture(runSql) }
+}
+
+export const NO_PRIVILEGE = '42501'
+
+/** Rethrows an error of `readState`, with advice if the role may not read Dure's tables. */
+export function explainDenied(shard: string, error: Error): never {
+  if (codeOf(error) !== NO_PRIVILEGE) throw error
+  throw new DureError(
+    'invalid',
+    `the role can't read which ids the shard ${shard} owns (${error.message}): on each shard, run "grant usage on schema dure_shards to ROLE; grant select on all tables in schema dure_shards to ROLE", and for a role that writes, "grant update on dure_shards.slot to ROLE"`,
+    { cause: error },
+  )
 }
 
 /** Identifies the database whatever its address. The system identifier would not do, because clones share it. */

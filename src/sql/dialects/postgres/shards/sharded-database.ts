@@ -12,7 +12,7 @@ import { mergeRows, onlyStatement } from '../../../shards/merge-rows.ts'
 import { checkMergeable } from '../../../shards/mergeable.ts'
 import { withColumnNames } from '../../../shards/renamed-columns.ts'
 import type { MoveContext } from '../../../shards/shard-dialect.ts'
-import { checkedSlotOf, type ShardMap } from '../../../shards/shard-map.ts'
+import type { ShardMap } from '../../../shards/shard-map.ts'
 import {
   checkMergeOptions,
   checkRebalanceOptions,
@@ -24,6 +24,7 @@ import {
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
 import { type LockingRoute, SlotLocks } from '../../../shards/slot-locks.ts'
+import { type PoolIds, SlotPools } from '../../../shards/slot-pools.ts'
 import { SourceCheck } from '../../../shards/source-check.ts'
 import { markOf } from '../../../shards/write-checks.ts'
 import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
@@ -46,6 +47,7 @@ import { readCatalog } from './read-catalog.ts'
 import { refuseShadowedColumns } from './shadowed-columns.ts'
 import {
   createShardSql,
+  explainDenied,
   hasSlotSql,
   isUnchangedSql,
   lockSlotSql,
@@ -53,7 +55,7 @@ import {
   readState,
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
-import { checksumRows, countRows } from './sharded-tables.ts'
+import { checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
 import { postgresWriteChecks } from './write-checks.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
@@ -78,9 +80,7 @@ export class ShardedDatabase implements AsyncDisposable {
   readonly #locks: SlotLocks
   readonly #sources: SourceCheck
   readonly #driver: Driver
-  readonly #pools = new Map<number, Pool>()
-  /** The latest id of each slot. The slot's lock covers all its ids, so any of them is a valid mark. */
-  readonly #ids = new Map<number, string>()
+  readonly #pools = new SlotPools((ids) => this.#createPool(ids))
 
   constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
@@ -104,7 +104,7 @@ export class ShardedDatabase implements AsyncDisposable {
       inspect: (shard) =>
         this.#onPrimary(shard, async (client) => {
           const runSql = sqlRunner(client)
-          const state = await readState(runSql)
+          const state = await readState(runSql).catch((error: Error) => explainDenied(shard, error))
           return {
             identity: await readIdentity(runSql),
             state: state && { ...state, position: await positionOf(client) },
@@ -117,6 +117,8 @@ export class ShardedDatabase implements AsyncDisposable {
         this.#onPrimary(shard, (client) => countKeysIn(sqlRunner(client), ...asked)),
       countNullKeys: (shard, tables) =>
         this.#onPrimary(shard, (client) => countNullKeys(sqlRunner(client), tables)),
+      readKeyTypes: (shard, tables) =>
+        this.#onPrimary(shard, (client) => readKeyTypes(sqlRunner(client), tables)),
       writeChecks: postgresWriteChecks((shard, run) =>
         this.#onPrimary(shard, (client) => run(sqlRunner(client))),
       ),
@@ -148,21 +150,7 @@ export class ShardedDatabase implements AsyncDisposable {
    * ID.
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
-    const slot = checkedSlotOf(id)
-    this.#ids.set(slot, String(id))
-    let pool = this.#pools.get(slot)
-    if (pool === undefined) {
-      pool = delegatingPool(this.#driver, this.#servers, async () => {
-        const route = await this.#locks.follow(slot)
-        return new RoutedClient(
-          this.#serversOf(route.shard()),
-          'by-statement',
-          this.#ownershipCheckOf(slot, route),
-        )
-      })
-      this.#pools.set(slot, pool)
-    }
-    return { pool }
+    return { pool: this.#pools.poolFor(id) }
   }
 
   /**
@@ -213,7 +201,7 @@ export class ShardedDatabase implements AsyncDisposable {
 
   /**
    * Moves rows so that the hash slots are evenly distributed over the shards; call it after adding a shard. `tables`
-   * names the shard key column of each table.
+   * names the shard key column of each table. A table that it omits keeps its earlier declaration.
    *
    * ```ts
    * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
@@ -268,7 +256,19 @@ export class ShardedDatabase implements AsyncDisposable {
     })
   }
 
-  #ownershipCheckOf(slot: number, route: LockingRoute): OwnershipCheck {
+  #createPool(ids: PoolIds): Pool {
+    return delegatingPool(this.#driver, this.#servers, async () => {
+      const route = await this.#locks.follow(ids)
+      return new RoutedClient(
+        this.#serversOf(route.shard()),
+        'by-statement',
+        this.#ownershipCheckOf(ids, route),
+      )
+    })
+  }
+
+  #ownershipCheckOf(ids: PoolIds, route: LockingRoute): OwnershipCheck {
+    const { slot } = ids
     return {
       get afterRead() {
         return hasSlotSql(slot, route.version())
@@ -276,7 +276,7 @@ export class ShardedDatabase implements AsyncDisposable {
       beforeWrite: {
         acquire: route.lock,
         servers: () => this.#serversOf(route.shard()),
-        sql: (waits) => lockSlotSql(slot, route.version(), waits, markOf(this.#ids.get(slot)!)),
+        sql: (waits) => lockSlotSql(slot, route.version(), waits, markOf(ids.latest)),
         explainMiss: (client) => explainMissedLock(this.#driver, client, slot, route.version()),
       },
       moved: async () => {

@@ -93,6 +93,21 @@ export async function readKeys(runSql: RunSql, tables: ShardTables): Promise<rea
   })
 }
 
+export async function readKeyTypes(
+  runSql: RunSql,
+  tables: ShardTables,
+): Promise<ReadonlyMap<string, string | undefined>> {
+  await begin(runSql)
+  const found = await runSql(TABLES)
+  await runSql('rollback')
+  return new Map(
+    found.map(({ name, columns }) => [
+      name!,
+      (JSON.parse(columns!) as readonly Column[]).find((column) => column.name === tables[name!])?.type,
+    ]),
+  )
+}
+
 /**
  * Reads the schemas of the sharded tables. `tables` must list every table, because a forgotten one would leave its rows
  * behind.

@@ -11,9 +11,9 @@ import {
   type WriteChecks,
 } from '../../../shards/write-checks.ts'
 import { begin, FORMATS, type RunSql } from './move-session.ts'
+import { NO_PRIVILEGE } from './shard-schema.ts'
 import { PRINTS_DECIMALS, TABLES } from './sharded-tables.ts'
 
-const NO_PRIVILEGE = '42501'
 const LOCK_NOT_AVAILABLE = '55P03'
 
 const addUnit = (unit: string): string => `((hash # (${unit})) * 16777619) & 4294967295`
@@ -109,10 +109,11 @@ type Column = Readonly<Record<'name' | 'quoted' | 'type', string>>
 
 /**
  * A constraint, unlike a trigger, follows a renamed column and allows `alter column type`. It is `not valid`, so that
- * neither adding nor restoring it reads the existing rows.
+ * neither adding nor restoring it reads the existing rows. The server omits the cast of a `text` column from the stored
+ * definition, so without the concatenation, the column could not change to another type.
  */
 function addConstraintSql(relation: string, { quoted, type }: Column): string {
-  const id = `${PRINTS_ALIKE.test(type) ? `${quoted}::text` : `dure_shards.key_text(${quoted})`} collate "C"`
+  const id = `${PRINTS_ALIKE.test(type) ? `(''::text || ${quoted}::text)` : `dure_shards.key_text(${quoted})`} collate "C"`
   return `alter table ${relation} add constraint dure_shard_key
     check ('=' || ${id} = current_setting('dure.id', true) or dure_shards.check_key(${id}, tableoid)) not valid`
 }
@@ -122,8 +123,7 @@ const createTriggerSql = (relation: string): string =>
   when (current_setting('dure.id', true) <> '' and current_setting('dure.moving', true) is distinct from 'on')
   execute function dure_shards.refuse_one_shard()`
 
-/** `key` is undefined for a table that is not declared. */
-function statementsFor(shard: string, table: Row, key: string | null | undefined): readonly string[] {
+function statementsFor(shard: string, table: Row, key: string | null): readonly string[] {
   const columns: readonly Column[] = JSON.parse(table.columns!)
   if (key && !columns.some(({ name }) => name === key)) refuseMissingKey(shard, table.name!, key)
   const column = columns.find(({ name, type }) => name === key && !PRINTS_DECIMALS.test(type))
@@ -146,7 +146,8 @@ async function plan(runSql: RunSql, shard: string, tables: ShardTables): Promise
   const unowned: string[] = []
   for (const table of await runSql(CHECKED_TABLES)) {
     const name = table.name!
-    const statements = statementsFor(shard, table, Object.hasOwn(tables, name) ? tables[name] : undefined)
+    // A table that is not declared keeps its check, because the store may have lost the declaration.
+    const statements = Object.hasOwn(tables, name) ? statementsFor(shard, table, tables[name]!) : []
     if (statements.length === 0) continue
     changes.push({ table: name, statements })
     if (table.is_owner !== 't') unowned.push(name)
