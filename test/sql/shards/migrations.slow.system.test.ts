@@ -81,12 +81,13 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await expect(a.query(`insert into notes values (${ON_B})`)).rejects.toThrow(NOT_OWNED)
     })
 
-    test.runIf(isPostgres)('a shard key changes from text to other types, and back', async () => {
-      await using shop = await setUp('create table orders (customer text)')
-      for (const type of ['uuid', 'varchar(36)', 'text', 'bigint', 'text', 'int']) await retype(type)
-      await expect(a.query(`insert into orders values (${ON_B})`)).rejects.toThrow(NOT_OWNED)
-      await shop.on(ON_A, `insert into orders values (${ON_A})`)
-    })
+    if (isPostgres)
+      test('a shard key changes from text to other types, and back', async () => {
+        await using shop = await setUp('create table orders (customer text)')
+        for (const type of ['uuid', 'varchar(36)', 'text', 'bigint', 'text', 'int']) await retype(type)
+        await expect(a.query(`insert into orders values (${ON_B})`)).rejects.toThrow(NOT_OWNED)
+        await shop.on(ON_A, `insert into orders values (${ON_A})`)
+      })
 
     test('a new type of the shard key is followed by a scan', async () => {
       await using shop = await setUp(`create table orders (customer ${isPostgres ? 'int' : 'varchar(9)'})`)
@@ -100,19 +101,20 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         expect(await shop.on(id, `select 1 from orders where customer = '${id}'`)).toHaveLength(1)
     })
 
-    test.runIf(hasUuid)('a misplaced row with a duplicate id can be renumbered, and then moved', async () => {
-      const schema = isPostgres
-        ? 'create table orders (id serial primary key, customer int)'
-        : 'create sequence ids; create table orders (id int primary key default nextval(ids), customer int)'
-      await onBoth(schema)
-      await using shop = open()
-      await shop.on(ON_A, `insert into orders (customer) values (${ON_A})`)
-      await b.query(`insert into orders (customer) values (${ON_A})`)
-      await expect(shop.rebalance(ORDERS, { misplaced: 'move' })).rejects.toThrow('store the same id')
-      await b.query('update orders set id = default')
-      await shop.rebalance(ORDERS, { misplaced: 'move' })
-      expect(await shop.on(ON_A, 'select id from orders')).toHaveLength(2)
-    })
+    if (hasUuid)
+      test('a misplaced row with a duplicate id can be renumbered, and then moved', async () => {
+        const schema = isPostgres
+          ? 'create table orders (id serial primary key, customer int)'
+          : 'create sequence ids; create table orders (id int primary key default nextval(ids), customer int)'
+        await onBoth(schema)
+        await using shop = open()
+        await shop.on(ON_A, `insert into orders (customer) values (${ON_A})`)
+        await b.query(`insert into orders (customer) values (${ON_A})`)
+        await expect(shop.rebalance(ORDERS, { misplaced: 'move' })).rejects.toThrow('store the same id')
+        await b.query('update orders set id = default')
+        await shop.rebalance(ORDERS, { misplaced: 'move' })
+        expect(await shop.on(ON_A, 'select id from orders')).toHaveLength(2)
+      })
 
     test('on(id) refuses an integer that the database prints differently', async () => {
       await using shop = await setUp('create table orders (customer bigint)')
@@ -126,14 +128,15 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await other.on('007', "insert into orders values ('007')")
     })
 
-    test.runIf(hasUuid)('on(id) refuses a uuid that the database prints differently', async () => {
-      await using shop = await setUp('create table orders (customer uuid)')
-      for (const id of IDS.map(uuidOf)) {
-        for (const spelled of [id.toUpperCase(), id.replaceAll('-', ''), `{${id}}`])
-          await expect(shop.on(spelled, 'select * from orders')).rejects.toThrow('in lower case')
-        await shop.on(id, `insert into orders values ('${id}')`)
-      }
-    })
+    if (hasUuid)
+      test('on(id) refuses a uuid that the database prints differently', async () => {
+        await using shop = await setUp('create table orders (customer uuid)')
+        for (const id of IDS.map(uuidOf)) {
+          for (const spelled of [id.toUpperCase(), id.replaceAll('-', ''), `{${id}}`])
+            await expect(shop.on(spelled, 'select * from orders')).rejects.toThrow('in lower case')
+          await shop.on(id, `insert into orders values ('${id}')`)
+        }
+      })
 
     test('a text key holds ids in any spelling', async () => {
       await using shop = await setUp(
@@ -146,19 +149,20 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       }
     })
 
-    test.runIf(isPostgres)('a second role is told what to grant, and that is enough', async () => {
-      await using _ = await setUp('create table orders (customer int)')
-      await server.administer("create role second login password 'secret'")
-      await onBoth('grant all on orders to second')
-      const asSecond = ({ url }: Database) =>
-        Object.assign(new URL(url), { username: 'second', password: 'secret' }).href
-      await using shop = server.open(dure, { a: asSecond(a), b: asSecond(b) })
-      const message = await shop.on(ON_A, 'select 1').then(String, (error: Error) => error.message)
-      expect(message).toContain('permission denied for schema dure_shards')
-      for (const [, grant] of message.matchAll(/"(grant .*?)"/g))
-        await onBoth(grant!.replaceAll('ROLE', 'second'))
-      await shop.on(ON_A, `insert into orders values (${ON_A})`)
-      expect(await shop.search('select customer from orders')).toEqual([{ customer: ON_A }])
-    })
+    if (isPostgres)
+      test('a second role is told what to grant, and that is enough', async () => {
+        await using _ = await setUp('create table orders (customer int)')
+        await server.administer("create role second login password 'secret'")
+        await onBoth('grant all on orders to second')
+        const asSecond = ({ url }: Database) =>
+          Object.assign(new URL(url), { username: 'second', password: 'secret' }).href
+        await using shop = server.open(dure, { a: asSecond(a), b: asSecond(b) })
+        const message = await shop.on(ON_A, 'select 1').then(String, (error: Error) => error.message)
+        expect(message).toContain('permission denied for schema dure_shards')
+        for (const [, grant] of message.matchAll(/"(grant .*?)"/g))
+          await onBoth(grant!.replaceAll('ROLE', 'second'))
+        await shop.on(ON_A, `insert into orders values (${ON_A})`)
+        expect(await shop.search('select customer from orders')).toEqual([{ customer: ON_A }])
+      })
   })
 }

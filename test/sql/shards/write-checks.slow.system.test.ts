@@ -272,9 +272,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       if (isPostgres) await shop.rebalance(tables)
     })
 
-    test.runIf(!isPostgres)(
-      'binary logging needs a setting or SUPER, but only to install the checks',
-      async () => {
+    if (!isPostgres)
+      test('binary logging needs a setting or SUPER, but only to install the checks', async () => {
         await using shop = await setUp()
         await server.administer('set global log_bin_trust_function_creators = 0')
         try {
@@ -286,8 +285,7 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         } finally {
           await server.administer('set global log_bin_trust_function_creators = 1')
         }
-      },
-    )
+      })
 
     test('rebalance gives up on a table that a transaction keeps in use', async () => {
       await onBoth(SCHEMA)
@@ -299,14 +297,15 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await shop.rebalance(tables)
     })
 
-    test.runIf(isPostgres)('a date is hashed in one format, whatever the session prints', async () => {
-      await using _ = await setUp('create table days (day date)', { days: 'day' })
-      await a.query("set datestyle = 'German'")
-      for (let day = 10; day < 30; day++) {
-        const inserting = a.query(`insert into days values ('2020-01-${day}')`)
-        await (ownerOf(`2020-01-${day}`) === 'a' ? inserting : expect(inserting).rejects.toThrow(NOT_OWNED))
-      }
-    })
+    if (isPostgres)
+      test('a date is hashed in one format, whatever the session prints', async () => {
+        await using _ = await setUp('create table days (day date)', { days: 'day' })
+        await a.query("set datestyle = 'German'")
+        for (let day = 10; day < 30; day++) {
+          const inserting = a.query(`insert into days values ('2020-01-${day}')`)
+          await (ownerOf(`2020-01-${day}`) === 'a' ? inserting : expect(inserting).rejects.toThrow(NOT_OWNED))
+        }
+      })
   })
 }
 
