@@ -1,12 +1,11 @@
 import { DureError } from '../../foundation/errors.ts'
-import { firstMap, type ShardMap, type SlotMove } from './shard-map.ts'
-import type { ShardTables } from './shard-options.ts'
+import { firstMap, type ShardMap } from './shard-map.ts'
 
 /** Counting stops here, so that the first use of a large database does not scan it. */
 export const COUNTED_ROWS_MAX = 100_000
 
 /** The logs of migration tools, which describe one database and so differ between shards. */
-const MIGRATION_LOG = /migration|schema_history|databasechangelog/i
+export const MIGRATION_LOG = /migration|schema_history|databasechangelog/i
 
 /** The number of rows in each of the application's tables on one shard. */
 export type RowCounts = ReadonlyMap<string, number>
@@ -61,20 +60,4 @@ export function refuseUnverified(shards: readonly string[]): never {
     'invalid',
     `on(id) could miss rows, because ${shards.join(' and ')} had different rows before they became shards: keep the rows of sharded tables on ${shards[0]} only, and call rebalance`,
   )
-}
-
-/** Throws if a reference table is incomplete on the target, where joins would then lose the moved rows. */
-export function checkReferenceRows(
-  { from, to, tables }: SlotMove & { readonly tables: ShardTables },
-  here: RowCounts,
-  there: RowCounts,
-): void {
-  for (const [table, rows] of filledTables(here)) {
-    const copied = there.get(table) ?? rows
-    if (tables[table] !== null || copied >= rows) continue
-    throw new DureError(
-      'invalid',
-      `the reference table ${table} has rows on ${from}, but ${copied === 0 ? 'is empty' : 'fewer'} on ${to}: copy them, and call rebalance again`,
-    )
-  }
 }

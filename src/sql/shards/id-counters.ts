@@ -22,7 +22,7 @@ export interface IdCounter {
 /** A column whose values one shard generates. */
 export interface GeneratedColumn {
   readonly shard: string
-  /** `table.column`, for messages. */
+  /** `table.column`, or the sequence of an unknown column. It is the same on every shard. */
   readonly name: string
   /** The quoted table. */
   readonly table: string
@@ -35,8 +35,16 @@ export interface GeneratedColumn {
   /** Whether the column holds the counter's integers, and the user sees all rows. */
   readonly isSearchable: boolean
   readonly readCounter: () => Promise<IdCounter>
+  /**
+   * If the server's settings decide the counter's step, makes all writers of the shard use those that `readCounter`
+   * reports. Returns whether they may have used others.
+   */
+  readonly recordSettings?: (() => Promise<boolean>) | undefined
   readonly runSql: (text: string) => Promise<readonly Readonly<Record<string, string | null>>[]>
 }
+
+/** Describes a sequence that belongs to no column. A function, a trigger or the application may use it for any. */
+export const UNKNOWN_COLUMN = { table: '', column: '', isScoped: false, isUnique: false, isSearchable: false }
 
 /** Classifies a column by the unique keys of its table, each of which is a list of columns. */
 export function uniquenessOf(

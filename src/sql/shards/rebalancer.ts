@@ -3,7 +3,6 @@ import { DureError } from '../../foundation/errors.ts'
 import { type Declaration, readDeclaration, withoutRetyped } from './declared-tables.ts'
 import { newestVersion, type ShardStates } from './discover-map.ts'
 import { checkEmpty, refuseNullKeys, shardsToDrain } from './drain-checks.ts'
-import { checkReferenceRows } from './existing-rows.ts'
 import {
   changedKeys,
   findMisplaced,
@@ -15,6 +14,7 @@ import {
   refuseMisplaced,
 } from './misplaced-rows.ts'
 import { type MoveAttempt, type MoveProgress, moveInParts, partsOf } from './move-in-parts.ts'
+import { checkReferenceRows } from './reference-rows.ts'
 import { waitForSearches } from './running-statements.ts'
 import { separateIds } from './separate-ids.ts'
 import type { MoveContext, ShardDialect, WarnOnce } from './shard-dialect.ts'
@@ -57,13 +57,8 @@ export class Rebalancer {
     let stored = await this.#resolve(map, tables)
     const drained = shardsToDrain(options.without ?? [], this.#dialect.shards, stored.map)
     const moves = movesTo(stored.map, shards)
-    const { check, countRows, runningStatements } = this.#dialect
-    for (const move of moves) {
-      const moving = this.#contextOf(move, tables, stored.map.version + 1)
-      await check(moving)
-      if (isNew(stored.map, move.to) || drained.includes(move.from))
-        checkReferenceRows(moving, await countRows(move.from), await countRows(move.to))
-    }
+    const { countRows, runningStatements } = this.#dialect
+    await this.#checkMoves(moves, stored.map, tables)
     for (const shard of drained) await this.#checkDrainable(stored.map, shard, shards[0]!, tables)
     await this.#checkDeclared(stored.map, tables, moves, options)
     const plans = await planWriteChecks(this.#dialect.shards, this.#dialect.writeChecks, tables)
@@ -96,6 +91,11 @@ export class Rebalancer {
 
   #contextOf(move: SlotMove, tables: ShardTables, version: number): MoveContext {
     return { ...move, tables, version }
+  }
+
+  async #checkMoves(moves: readonly SlotMove[], map: ShardMap, tables: ShardTables): Promise<void> {
+    for (const move of moves) await this.#dialect.check(this.#contextOf(move, tables, map.version + 1))
+    await checkReferenceRows(this.#dialect, moves, tables)
   }
 
   async #checkDrainable(map: ShardMap, from: string, to: string, tables: ShardTables): Promise<void> {
@@ -139,7 +139,7 @@ export class Rebalancer {
     { misplaced }: ShardRebalanceOptions,
   ): Promise<StoredMap> {
     const { map } = first
-    const { check, countRows, runningStatements, shards } = this.#dialect
+    const { countRows, runningStatements, shards } = this.#dialect
     const unscanned = changedKeys(tables, map.scanned)
     const found = await findMisplaced(this.#dialect, map, (shard) => {
       if (!map.changedAt[shard]) return {}
@@ -149,7 +149,7 @@ export class Rebalancer {
     if (misplaced !== 'move') refuseMisplaced(found)
 
     const moves = movesToMisplaced(found, map)
-    for (const move of moves) await check(this.#contextOf(move, tables, map.version + 1))
+    await this.#checkMoves(moves, map, tables)
     let stored = first
     // If this call is interrupted, the next one must find the remaining rows, even without the option.
     if (moves.length > 0) stored = await this.#replace(stored, { ...map, scanned: {} })

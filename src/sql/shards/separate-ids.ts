@@ -62,7 +62,7 @@ async function separateColumn(
 ): Promise<boolean> {
   const isScoped = columns.every((column) => column.isScoped)
   if (isScoped && targets.size === 0) return false
-  const changed = isScoped ? [] : await interleave(columns, owners)
+  const changed = isScoped ? [] : [...(await interleave(columns, owners)), ...(await recordSettings(columns))]
   const haveOwnersOverlapped = changed.some(({ shard }) => owners.has(shard))
   const counters = await readCounters(columns)
   for (const column of columns) {
@@ -73,6 +73,13 @@ async function separateColumn(
     if (!isScoped) await passStoredValues(column, columns, others)
   }
   return haveOwnersOverlapped
+}
+
+/** Makes the writers follow the settings that were found disjoint, and returns the columns for which they are new. */
+async function recordSettings(columns: readonly GeneratedColumn[]): Promise<readonly GeneratedColumn[]> {
+  const changed: GeneratedColumn[] = []
+  for (const column of columns) if (await column.recordSettings?.()) changed.push(column)
+  return changed
 }
 
 /** Gives each counter that overlaps another one its own offset, and returns the columns of those counters. */

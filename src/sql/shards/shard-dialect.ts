@@ -55,7 +55,15 @@ export interface ShardDialect extends RowReader {
   readonly countNullKeys: (shard: string, tables: ShardTables) => Promise<RowCounts>
   /** Throws if the schemas of the two shards would keep rows from being copied exactly. */
   readonly check: (moving: MoveContext) => Promise<void>
-  /** Calls `use` with the sharded tables' columns whose values the shard generates. They are valid until it returns. */
+  /**
+   * A checksum of all rows of a reference table. It omits generated columns, and timestamps outside unique keys, which
+   * differ when one statement runs on each shard.
+   */
+  readonly checksumReference: (shard: string, table: string) => Promise<string>
+  /**
+   * Calls `use` with the sharded tables' columns whose values the shard generates, and with the sequences that may fill
+   * any column. They are valid until it returns.
+   */
   readonly useGenerated: (
     shard: string,
     tables: ShardTables,

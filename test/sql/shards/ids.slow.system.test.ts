@@ -102,6 +102,46 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           await expectNewIds(shop, 0)
         })
 
+        const drawn = isPostgres ? "nextval('ids')" : 'nextval(ids)'
+        const owned = `${tableOf('bigint')}; create sequence ids owned by orders.id`
+        test.each([
+          ['the application', `${tableOf('bigint')}; create sequence ids`, drawn],
+          ...(isPostgres
+            ? [
+                ['the application, for the column that owns it', owned, drawn],
+                [
+                  'the application, for a column that owns two',
+                  `${owned}; create sequence old owned by orders.id`,
+                  drawn,
+                ],
+                [
+                  'a function',
+                  `create sequence ids; create function next_id() returns bigint return ${drawn}; ${tableOf('bigint default next_id()')}`,
+                  'default',
+                ],
+              ]
+            : []),
+        ])('a sequence that is called by %s repeats no id', async (_, schema, value) => {
+          const inserting = (id: number) => `insert into orders values (${value}, ${id}, 1)`
+          for (const each of [a, b]) await each.query(schema)
+          await a.query(CUSTOMERS.map(inserting).join(';'))
+          await using shop = open()
+          await shop.rebalance(tables)
+          for (const id of [...CUSTOMERS, ...CUSTOMERS]) await shop.on(id, inserting(id))
+          await shop.rebalance(tables, { without: ['a'] })
+          expect(await b.query('select distinct id from orders')).toHaveLength(60)
+        })
+
+        test.each([
+          `create sequence ids; create table plans (id int default ${drawn})`,
+          'create sequence ids maxvalue 1023 cycle',
+        ])('a sequence that generates no id of a sharded table is left alone: %s', async (schema) => {
+          for (const each of [a, b]) await each.query(`${tableOf('bigint')}; ${schema}`)
+          await using shop = open()
+          await shop.rebalance({ ...tables, ...(schema.includes('plans') && { plans: null }) })
+          expect(await stepsOf(a, b)).toEqual([1, 1])
+        })
+
         test('shards are added while sessions insert from their caches', async () => {
           const c = await server.create()
           for (const each of [a, b, c]) await each.query(withSequence('cache 50'))
@@ -315,6 +355,33 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
         },
       )
 
+    test('rows do not move between shards whose reference rows differ, except in timestamps', async () => {
+      const declared = { ...tables, plans: null }
+      const id = isPostgres ? 'serial' : 'int auto_increment'
+      for (const each of [a, b])
+        await each.query(`create table orders (customer int primary key);
+          create table plans (id ${id} primary key, name varchar(9) default 'free', at timestamp(6) default current_timestamp(6))`)
+      await a.query(ORDERS)
+      await using shop = open()
+      await shop.rebalance(declared)
+      const drain = () => shop.rebalance(declared, { without: ['a'] })
+      await a.query("insert into plans (id, name) values (1, 'pro'), (2, 'team')")
+      await b.query("insert into plans (id, name) values (2, 'pro'), (3, 'team')")
+      await expect(drain()).rejects.toThrow(
+        /reference table plans has different rows on a and b.*explicit ids/,
+      )
+      await b.query('update plans set id = 1 where id = 3')
+      await expect(drain()).rejects.toThrow('plans has different rows')
+      await b.query(
+        "delete from plans; insert into plans (id, name) values (2, 'team'), (1, 'pro'), (3, 'new')",
+      )
+      await expect(drain()).rejects.toThrow('plans has rows on b, but fewer on a')
+      expect(await a.query('select * from orders')).not.toEqual([])
+      await b.query('delete from plans where id = 3')
+      await drain()
+      expect(await b.query('select * from orders')).toHaveLength(CUSTOMERS.length)
+    })
+
     test('a counter that the user may not change is refused before rows move', async () => {
       const table = isPostgres
         ? `create sequence ids; ${tableOf("int default nextval('ids')")}`
@@ -341,27 +408,11 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
     })
 
     if (!isPostgres)
-      test('a write through a connection that predates the offsets uses them', async () => {
-        for (const each of [a, b]) await each.query(tableOf('int auto_increment'))
-        const setIncrement = (step: number) =>
-          server.administer(`set global auto_increment_increment = ${step}`)
-        await using earlier = open()
-        await insertOrders(earlier)
-        await using reset = new AsyncDisposableStack()
-        reset.defer(async () => void (await setIncrement(1)))
-        await setIncrement(2)
-        for (const each of [a, b]) await each.query('delete from orders')
-        await insertOrders(earlier)
-        for (const each of [a, b])
-          expect(await each.query('select id from orders where id % 2 = 0')).toEqual([])
-      })
-
-    if (!isPostgres)
       describe('auto_increment with offsets', () => {
         /** Both shards are on one server, so each session gets the offset of its database. */
-        async function openWithOffsets(): Promise<Shop> {
+        async function openWithOffsets(step = 2): Promise<Shop> {
           await server.administer(`set global init_connect =
-          'set auto_increment_increment = 2, auto_increment_offset = if(database() = "${new URL(b.url).pathname.slice(1)}", 2, 1)'`)
+          'set auto_increment_increment = ${step}, auto_increment_offset = if(database() = "${new URL(b.url).pathname.slice(1)}", 2, 1)'`)
           return open()
         }
         beforeEach(async () => {
@@ -380,6 +431,40 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
           await expectNewIds(shop, 60)
           await shop.rebalance(tables, { without: ['b'] })
           await expectDistinct(a)
+        })
+
+        test('a server without its settings, such as a promoted replica, repeats no id', async () => {
+          await using earlier = open()
+          await earlier.on(1, 'delete from orders where id < 0')
+          await using shop = await openWithOffsets()
+          await shop.rebalance(tables)
+          await server.administer("set global init_connect = ''")
+          await using later = open()
+          for (const writer of [earlier, later]) await insertOrders(writer)
+          await later.rebalance(tables)
+          await insertOrders(later)
+          for (const [shard, remainder] of [
+            [a, 1],
+            [b, 0],
+          ] as const)
+            expect(
+              await shard.query('select distinct id % 2 + 0e0 as remainder from orders where is_new = 1'),
+            ).toEqual([{ remainder }])
+        })
+
+        test('open connections follow the settings that a later rebalance finds, unless it refuses them', async () => {
+          await using shop = await openWithOffsets()
+          await shop.rebalance(tables)
+          await using reset = new AsyncDisposableStack()
+          reset.defer(async () => void (await server.administer('set global auto_increment_increment = 1')))
+          await server.administer('set global auto_increment_increment = 4')
+          await expect(shop.rebalance(tables)).rejects.toThrow('its own auto_increment_offset')
+          await expectNewIds(shop, 60)
+          await server.administer('set global auto_increment_increment = 1')
+          await using wider = await openWithOffsets(4)
+          await wider.rebalance(tables)
+          for (const each of [a, b]) await each.query('delete from orders')
+          expect(new Set((await order(shop)).map((id) => id % 4))).toEqual(new Set([1, 2]))
         })
 
         test('a table that another transaction holds is refused until it ends', async () => {

@@ -4,7 +4,8 @@ import { earliestOf, type LockAttempt, WAITED_FOR_MOVE } from '../../../shards/s
 import type { Flavor, ServerError } from '../flavor.ts'
 import type { MariadbServers } from '../replicas/mariadb-servers.ts'
 import { type Rows, rowsOf } from '../replicas/statement.ts'
-import { ADOPT_OFFSET, slotStatesSql } from './shard-schema.ts'
+import { correctionOf } from './id-settings.ts'
+import { slotStatesSql } from './shard-schema.ts'
 
 const LOCK_WAIT_TIMEOUT: ServerError = {
   code: 'ER_LOCK_WAIT_TIMEOUT',
@@ -24,7 +25,8 @@ export async function tryLockSlot(
 ): Promise<LockAttempt> {
   try {
     const [row] = await runSql(lockSql)
-    if (Number(row?.misses_offset) === 1) await runSql(ADOPT_OFFSET)
+    const correction = row && correctionOf(row)
+    if (correction !== undefined) await runSql(correction)
     if (row !== undefined) return Number(row.is_owned) === 1 ? 'locked' : 'absent'
   } catch (error) {
     // With `innodb_snapshot_isolation`, this means that the slot has moved since the transaction's snapshot.

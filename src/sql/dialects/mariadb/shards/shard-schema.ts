@@ -4,13 +4,14 @@ import { type ShardMap, SLOTS } from '../../../shards/shard-map.ts'
 import type { Departure } from '../../../shards/verify-move.ts'
 import type { Flavor } from '../flavor.ts'
 import { rowsOf } from '../replicas/statement.ts'
+import { ID_SETTINGS } from './id-settings.ts'
 import { hexOf, type RunSql } from './sharded-tables.ts'
 
 /**
  * The bookkeeping tables that Dure creates on each shard.
  *
  * - `slot` has a row for every hash slot, so that locking one never takes a gap lock. `since` is the shard map version
- *   at which the slot arrived, or null while another shard owns it.
+ *   at which the slot arrived, or null while another shard owns it. `id-settings.ts` may add two columns.
  * - `state` identifies the staged copy of the rows that last moved away from this shard.
  * - `staged` holds incoming rows until the shard owns their slots.
  */
@@ -89,13 +90,6 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
 export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
-/** Whether the server interleaves its ids, but the session does not follow. `set global` leaves open sessions alone. */
-export const MISSES_OFFSET = `@@global.auto_increment_increment > 1 and (@@auto_increment_increment, @@auto_increment_offset)
-  <> (@@global.auto_increment_increment, @@global.auto_increment_offset)`
-
-export const ADOPT_OFFSET = `set session auto_increment_increment = @@global.auto_increment_increment,
-  auto_increment_offset = @@global.auto_increment_offset`
-
 /**
  * Builds a query that locks the hash slot, so that its rows cannot move to another shard until the transaction ends.
  * `is_owned` is the condition of `hasSlotSql`. While the slot is moving, the query returns no row, unless it `waits`.
@@ -108,7 +102,7 @@ export const lockSlotSql = (
   waits: boolean,
   mark: string,
 ): string =>
-  `select since <= ${version} as is_owned, @dure_id := _binary '${mark}' as mark, ${MISSES_OFFSET} as misses_offset from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
+  `select since <= ${version} as is_owned, @dure_id := _binary '${mark}' as mark, ${ID_SETTINGS} from dure_shards_slot where slot = ${slot} ${waits ? 'lock in share mode' : flavor.shareOrSkip}`
 
 /** Builds a query that returns a row for each of these hash slots that is not moving. */
 export const slotStatesSql = (slots: readonly number[], flavor: Flavor): string =>

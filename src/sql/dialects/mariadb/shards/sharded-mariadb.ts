@@ -40,7 +40,7 @@ import { checkValues, type MariadbShardResult, mariadbValues } from './order-val
 import { readCatalog } from './read-catalog.ts'
 import { runInSearch, type Search, SearchConnection } from './search-connection.ts'
 import { createShard, readIdentity, readState } from './shard-schema.ts'
-import { checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
+import { checksumReference, checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
 import { SlotConnection } from './slot-connection.ts'
 import { mariadbWriteChecks } from './write-checks.ts'
 
@@ -114,6 +114,8 @@ export class ShardedMariadb implements AsyncDisposable {
         this.#onPrimary(shard, async (connection) => countRows(await sqlRunner(connection))),
       checksumRows: (shard, table) =>
         this.#onPrimary(shard, async (connection) => checksumRows(await sqlRunner(connection), table)),
+      checksumReference: (shard, table) =>
+        this.#onPrimary(shard, async (connection) => checksumReference(await sqlRunner(connection), table)),
       countKeysIn: (shard, ...asked) =>
         this.#onPrimary(shard, async (connection) => countKeysIn(await sqlRunner(connection), ...asked)),
       countNullKeys: (shard, tables) =>

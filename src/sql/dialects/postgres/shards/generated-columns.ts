@@ -4,25 +4,47 @@ import {
   type IdCounter,
   passArrivedRows,
   refuseCounter,
+  UNKNOWN_COLUMN,
   uniquenessOf,
 } from '../../../shards/id-counters.ts'
 import type { ShardTables } from '../../../shards/shard-options.ts'
 import { begin, type RunSql } from './move-session.ts'
 import { type KeyedTable, readKeys } from './sharded-tables.ts'
 
-/** The sequences that fill columns of the table `$1`, as a default or as an identity. */
-const SEQUENCES = `
-select quote_ident(attname) as column, seqrelid as oid, seqrelid::regclass as relation, seqcache > 1 as is_cached,
-  atttypid = any('{int2,int4,int8}'::regtype[]) and not row_security_active(attrelid) as is_searchable,
+const SEQUENCE_FIELDS = `seqrelid as oid, seqrelid::regclass as relation, seqcache > 1 as is_cached,
   has_sequence_privilege(seqrelid, 'select') and has_schema_privilege(relnamespace, 'usage') as may_read,
   has_sequence_privilege(seqrelid, 'usage, update') as may_use, has_sequence_privilege(seqrelid, 'update') as may_set,
-  pg_has_role(relowner, 'usage') as may_alter
-from pg_attribute a join pg_sequence on seqrelid in (
-  select refobjid from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid
-    where adrelid = a.attrelid and adnum = a.attnum and refclassid = 'pg_class'::regclass
-  union all select objid from pg_depend
-    where classid = 'pg_class'::regclass and refobjid = a.attrelid and refobjsubid = a.attnum and deptype = 'i'
-) join pg_class c on c.oid = seqrelid where attrelid = $1::regclass`
+  pg_has_role(relowner, 'usage') as may_alter`
+
+/** The relations that each column depends on by its default, or owns. `fills` is false for a mere `owned by`. */
+const LINKS = `
+select refobjid as linked, adrelid as table_oid, adnum as column_number, true as fills
+  from pg_attrdef f join pg_depend on classid = 'pg_attrdef'::regclass and objid = f.oid and refclassid = 'pg_class'::regclass
+union all select objid, refobjid, refobjsubid, deptype = 'i' from pg_depend
+  where classid = 'pg_class'::regclass and refclassid = 'pg_class'::regclass and deptype in ('i', 'a')`
+
+/** The sequences of the columns of the table `$1`. `owned by` counts only if the column has no other sequence. */
+const SEQUENCES = `
+select quote_ident(attname) as column, fills, ${SEQUENCE_FIELDS},
+  atttypid = any('{int2,int4,int8}'::regtype[]) and not row_security_active(attrelid) as is_searchable
+from (
+  select linked, column_number, bool_or(fills) as fills, count(*) over (partition by column_number) as sequences
+  from (${LINKS}) links join pg_sequence on seqrelid = linked where table_oid = $1::regclass group by 1, 2
+) own join pg_attribute on attrelid = $1::regclass and attnum = column_number
+join pg_sequence on seqrelid = linked join pg_class c on c.oid = seqrelid where fills or sequences = 1 and not seqcycle`
+
+/**
+ * The sequences that may fill the tables `$1`, apart from `$2`: all but those of extensions and of other tables. One that
+ * cycles repeats its values on purpose.
+ */
+const OTHER_SEQUENCES = `
+select ${SEQUENCE_FIELDS}
+from pg_sequence join pg_class c on c.oid = seqrelid join pg_namespace n on n.oid = relnamespace left join (
+  select linked, bool_or(coalesce(pg_partition_root(table_oid), table_oid::regclass) = any($1::regclass[])) as is_sharded
+  from (${LINKS}) links where linked in (select seqrelid from pg_sequence) group by 1
+) used on linked = seqrelid
+where is_sharded is not false and seqrelid <> all($2::oid[]) and not seqcycle and nspname !~ '^(pg_|dure)'
+  and not exists (select from pg_depend where classid = 'pg_class'::regclass and objid = seqrelid and deptype = 'e')`
 
 const UNIQUE_KEYS = `
 select array_to_json(array(
@@ -43,6 +65,8 @@ interface Sequence {
   readonly refuse: (problem: string) => never
 }
 
+type SequenceColumn = GeneratedColumn & { readonly oid: string; readonly fills: boolean }
+
 /** Advances the sequences of a table past the rows that have moved in, so that later inserts do not collide with them. */
 export async function advanceSequences(runSql: RunSql, shard: string, table: KeyedTable): Promise<void> {
   await passArrivedRows(await readGenerated(runSql, shard, table, { isMoving: true }))
@@ -55,11 +79,32 @@ export async function useGenerated(
   use: (columns: readonly GeneratedColumn[]) => Promise<void>,
 ): Promise<void> {
   await begin(runSql)
-  const columns: GeneratedColumn[] = []
-  for (const table of await readKeys(runSql, tables))
-    columns.push(...(await readGenerated(runSql, shard, table, { isMoving: false })))
-  await use(columns)
+  const keyed = await readKeys(runSql, tables)
+  const columns: SequenceColumn[] = []
+  for (const table of keyed) columns.push(...(await readGenerated(runSql, shard, table, { isMoving: false })))
+  // A sequence that a column only owns is listed again by its name, because another shard may lack the `owned by`.
+  const others = await runSql(OTHER_SEQUENCES, [
+    keyed.map(({ relation }) => relation),
+    columns.filter(({ fills }) => fills).map(({ oid }) => oid),
+  ])
+  await use([...columns, ...others.map((row) => otherSequence(runSql, shard, row))])
   await runSql('commit')
+}
+
+function otherSequence(runSql: RunSql, shard: string, row: Sequence['row']): GeneratedColumn {
+  const name = `the sequence ${row.relation}`
+  const refuse = (problem: string) =>
+    refuseCounter(
+      { name, shard },
+      `${problem}. If only a reference table uses it, make it "owned by" that table's column`,
+    )
+  return {
+    ...UNKNOWN_COLUMN,
+    shard,
+    name,
+    readCounter: () => readCounter({ runSql, row, isMoving: false, refuse }),
+    runSql,
+  }
 }
 
 async function readGenerated(
@@ -67,19 +112,25 @@ async function readGenerated(
   shard: string,
   table: KeyedTable,
   { isMoving }: Pick<Sequence, 'isMoving'>,
-): Promise<readonly GeneratedColumn[]> {
+): Promise<readonly SequenceColumn[]> {
   const sequences = await runSql(SEQUENCES, [table.relation])
   if (sequences.length === 0) return []
   const keys = (await runSql(UNIQUE_KEYS, [table.relation])).map(({ columns }) => JSON.parse(columns!))
   return sequences.map((row) => {
     const name = `${table.name}.${row.column}`
     const refuse = (problem: string) => refuseCounter({ name, shard }, problem)
+    const fills = row.fills === 't'
+    const { isScoped, isUnique } = uniquenessOf(row.column!, table.key, keys)
     return {
+      oid: row.oid!,
+      fills,
       shard,
       name,
       table: table.relation,
       column: row.column!,
-      ...uniquenessOf(row.column!, table.key, keys),
+      // The application may draw a value on one shard, and insert it on another.
+      isScoped: isScoped && fills,
+      isUnique,
       isSearchable: row.is_searchable === 't',
       readCounter: () => readCounter({ runSql, row, isMoving, refuse }),
       runSql,

@@ -55,7 +55,7 @@ import {
   readState,
   SCHEMA_EXISTS_SQL,
 } from './shard-schema.ts'
-import { checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
+import { checksumReference, checksumRows, countRows, readKeyTypes } from './sharded-tables.ts'
 import { postgresWriteChecks } from './write-checks.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
@@ -113,6 +113,8 @@ export class ShardedDatabase implements AsyncDisposable {
       countRows: (shard) => this.#onPrimary(shard, (client) => countRows(sqlRunner(client))),
       checksumRows: (shard, table) =>
         this.#onPrimary(shard, (client) => checksumRows(sqlRunner(client), table)),
+      checksumReference: (shard, table) =>
+        this.#onPrimary(shard, (client) => checksumReference(sqlRunner(client), table)),
       countKeysIn: (shard, ...asked) =>
         this.#onPrimary(shard, (client) => countKeysIn(sqlRunner(client), ...asked)),
       countNullKeys: (shard, tables) =>

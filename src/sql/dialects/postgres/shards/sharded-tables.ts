@@ -34,6 +34,8 @@ export const TABLES = `
 select c.oid::regclass::text as name, c.oid, format('%I.%I', n.nspname, c.relname) as relation, n.oid as schema, (
   select coalesce(json_agg(json_build_object(
     'name', attname, 'quoted', quote_ident(attname), 'type', format_type(atttypid, atttypmod), 'hasDefault', atthasdef or attidentity <> '',
+    'isKeyPart', exists (select from pg_index where indrelid = c.oid and indisunique and attnum = any(indkey)),
+    'isReadable', has_column_privilege(c.oid, attnum, 'select'),
     'generated', (select pg_get_expr(adbin, adrelid) from pg_attrdef where adrelid = c.oid and adnum = attnum and attgenerated <> '')
   ) order by attnum), '[]') from pg_attribute where attrelid = c.oid and attnum > 0 and not attisdropped
 ) as columns
@@ -77,6 +79,8 @@ interface Column {
   readonly quoted: string
   readonly type: string
   readonly hasDefault: boolean
+  readonly isKeyPart: boolean
+  readonly isReadable: boolean
   readonly generated: string | null
 }
 
@@ -185,18 +189,34 @@ export async function countRows(runSql: RunSql): Promise<RowCounts> {
   return counts
 }
 
-export async function checksumRows(runSql: RunSql, table: string): Promise<string> {
+const isTimestamp = ({ type }: Column): boolean => type.startsWith('timestamp')
+
+export const checksumRows = (runSql: RunSql, table: string): Promise<string> =>
+  checksumOf(runSql, table, (column) => !column.hasDefault && !isTimestamp(column), COUNTED_ROWS_MAX)
+
+export const checksumReference = (runSql: RunSql, table: string): Promise<string> =>
+  checksumOf(
+    runSql,
+    table,
+    (column) => column.generated === null && (column.isKeyPart || !isTimestamp(column)),
+    'all',
+  )
+
+async function checksumOf(
+  runSql: RunSql,
+  table: string,
+  isCompared: (column: Column) => boolean,
+  limit: number | 'all',
+): Promise<string> {
   await begin(runSql)
   await runSql(
     'set local row_security = on; set local synchronize_seqscans = off; set local max_parallel_workers_per_gather = 0',
   )
-  const [found] = await runSql(`${READABLE_TABLES} and name = $1 and has_table_privilege(oid, 'select')`, [
-    table,
-  ])
+  const [found] = await runSql(`${READABLE_TABLES} and name = $1`, [table])
   const compared = (JSON.parse(found?.columns ?? '[]') as readonly Column[])
-    .filter(({ hasDefault, type }) => !hasDefault && !type.startsWith('timestamp'))
+    .filter((column) => column.isReadable && isCompared(column))
     .map(({ quoted }) => quoted)
-  const rows = `select row(${compared.sort()})::text as content from ${found?.relation} limit ${COUNTED_ROWS_MAX}`
+  const rows = `select row(${compared.sort()})::text as content from ${found?.relation} limit ${limit}`
   const [row] = found ? await runSql(`select (${digestSql(rows)}) as digest`) : []
   await runSql('rollback')
   return row?.digest ?? ''
