@@ -269,9 +269,9 @@ describe.runIf(requirePostgres())('openStores', SLOW, () => {
     const servers = await createServers(server.url, 'a')
     const stores = await openTestStores(servers, { count: 3 })
     await stores.each(({ mails }) => mails.work(() => {}))
-    const listening = `select count(distinct pid)::int as sessions, count(*)::int as stores from pg_locks join pg_stat_activity using (pid)
+    const listening = `select count(distinct pid)::int as sessions, count(*)::int as locks from pg_locks join pg_stat_activity using (pid)
       where locktype = 'advisory' and datname = current_database() and query like 'listen %'`
-    await expect.poll(() => ask(servers.a, listening), SLOW).toEqual([{ sessions: 1, stores: 3 }])
+    await expect.poll(() => ask(servers.a, listening), SLOW).toEqual([{ sessions: 1, locks: 1 }])
     await stores.each(async ({ mails }) => (await mails.add('hello')).result({ waitMs: 30_000 }))
   })
 })

@@ -4,6 +4,7 @@ import type { CallOptions, ReadOptions } from '../../../ports/key-value/key-valu
 import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
 import { aborted, type BlockContext, unlessAborted } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
 import { decodeIndexes, undeclaredError, uniqueNames } from './catalog.ts'
 import { DEFINITIONS_TTL_MS, DefinitionsCache } from './definitions-cache.ts'
 import { IndexCall, TIMEOUT_MS } from './index-call.ts'
@@ -112,7 +113,10 @@ export class UniqueGuard {
       if (reading === undefined) return this.#startSharedRead(options)
       const { promise, resolve } = Promise.withResolvers<readonly string[] | undefined>()
       const timer = this.#context.runtime.timer(options.timeoutMs ?? TIMEOUT_MS, () => resolve(undefined))
-      unlessAborted(reading, options.signal).then(resolve, () => resolve(undefined))
+      unlessAborted(reading, options.signal).then(resolve, (error: unknown) => {
+        call.obstacle = errorText(error)
+        resolve(undefined)
+      })
       const names = await promise
       timer.cancel()
       if (options.signal?.aborted) throw aborted(options.signal)

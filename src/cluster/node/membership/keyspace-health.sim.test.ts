@@ -103,8 +103,13 @@ test.for(['kill', 'pause'] as const)(
     const { cluster, dure, healthAt } = await start(usual)
     for (const node of [1, 2, 3]) await cluster[fault](node)
     await cluster.sleep(20_000)
-    // The second client has no session yet.
-    const failures = [...(await failuresIn(dure, 'a')), ...(await failuresIn(await cluster.open(), 'a'))]
+    // The second client has no session yet. Only a node that responds can name the cause, so it finds one first.
+    const second = await cluster.open()
+    await second
+      .keyspace('a')
+      .get('any', { consistency: 'eventual', timeoutMs: 20_000 })
+      .catch(() => {})
+    const failures = [...(await failuresIn(dure, 'a')), ...(await failuresIn(second, 'a'))]
     const cause =
       'the cluster has lost its majority, or this node is cut off from it (nodes 1, 2, 3 unreachable, 2 of 5 left)'
     expect(failures).toEqual(Array(60).fill(expect.stringContaining(cause)))
