@@ -473,7 +473,7 @@ test.runIf(requireEtcd())(
     const names = ['--keyspace', 'cache', '--to-keyspace', 'cache-2']
     await plain.keyspace('cache').put('leased', 1, { lease: await plain.lease({ ttlMs: 60_000 }) })
     const { stderr } = await run('copy', ...names, '--etcd', `${cluster.endpoints}`)
-    expect(stderr).toMatch(/leases are not copied.*1 key kept the remaining TTL/s)
+    expect(stderr).toMatch(/1 key kept the remaining TTL.*left out 1 key on a lease/s)
     const { stdout } = await run('export', '--keyspace', 'cache-2', '--etcd', `${cluster.endpoints}`)
     // Keys share etcd leases, so each of the two puts added a sixteenth.
     expect(JSON.parse(stdout.split('\n')[1]!).ttl_ms / DAY_MS).toBeCloseTo((17 / 16) ** 2)
