@@ -11,6 +11,7 @@ import { CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { ReadBatcher } from '../core/batching/read-batcher.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, claimsOf, comparisonsOf, noteFailedWrite } from '../core/claim/claim.ts'
+import { hasCode, isTransient } from '../core/classify-error.ts'
 import { inFlight } from '../core/monitor.ts'
 import { type OpenTransaction, sqlTransactionOf } from '../core/orm-adapters/open-transaction.ts'
 import { AdaptiveConsistency } from './adaptive-consistency.ts'
@@ -150,8 +151,8 @@ export class Transactions {
       }
     } catch (error) {
       keyed?.failed()
-      // An outage can also fail the reads before the commit.
-      if (error instanceof DureError)
+      // An outage can also fail the reads before the commit. A lost claim fences the handler's outcome by itself.
+      if (isTransient(error) && !hasCode(error, 'lease-lost'))
         noteFailedWrite([...claimsOf(holding), ...(latest?.confirmedClaims ?? [])])
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
     } finally {
