@@ -54,6 +54,8 @@ export async function bundle(dist) {
       defer('app/dure.ts', 'cluster/client/partitions/recover-keyspace.ts', 'recoverKeyspace'),
       defer('app/dure.ts', 'cluster/client/partitions/split-keyspace.ts', 'splitAndWait'),
       defer('blocks/schedule/due-times.ts', 'blocks/schedule/create-cron.ts', 'createCron'),
+      defer('blocks/topic/topic.ts', 'blocks/topic/group/group-member.ts', 'GroupMember'),
+      defer('blocks/saga/saga.ts', 'blocks/saga/worker/saga-worker.ts', 'SagaWorker'),
       readCommandIndex,
       importKafka,
       assignConstantExports,
@@ -122,10 +124,10 @@ function relocate() {
 }
 
 /**
- * Makes the first call of a function from `importer` require its module. That is for rarely used code whose caller cannot use
- * `import()`, because it is synchronous or runs in virtual time.
+ * Makes the first call of a function or constructor from `importer` require its module. That is for code that many processes
+ * never use, and whose caller cannot use `import()`, because it is synchronous or runs in virtual time.
  */
-function defer(importer, path, functionName) {
+function defer(importer, path, exported) {
   const name = basename(path, '.ts')
   const chunk = `chunks/${name}.cjs`
   return {
@@ -142,8 +144,10 @@ function defer(importer, path, functionName) {
     },
     load: {
       filter: { id: new RegExp(`^\0${name}$`) },
-      handler: () =>
-        `export const ${functionName} = (...args) => require('../${chunk}').${functionName}(...args)`,
+      handler: () => `export function ${exported}(...args) {
+        const target = require('../${chunk}').${exported}
+        return new.target ? new target(...args) : target(...args)
+      }`,
     },
   }
 }
