@@ -20,7 +20,7 @@ const BLOCK_RUNS = Number(process.env.DURE_HTTP_RUNS ?? 12)
 const document = openApiDocument('0.0.0')
 
 /** These parameters take values from earlier responses. Other values are rejected, although they match the schema. */
-const references = new Set(['lease', 'cursor', 'id'])
+const references = new Set(['lease', 'cursor', 'id', 'replaces'])
 /** Each of these is valid alone, but not in combination with the others. */
 const exclusive = [
   ['prefix', 'from'],
@@ -169,8 +169,9 @@ function checkAnswer(operation: Operation, request: GeneratedRequest, answer: An
   if (!request.isValid) expect(status, said).toBeGreaterThanOrEqual(400)
   if (status === 400) expect(request.isValid && !mayBeRefused(request, operation), said).toBe(false)
 
-  for (const [name, { schema }] of Object.entries(response!.headers ?? {})) {
+  for (const [name, { schema, required }] of Object.entries(response!.headers ?? {})) {
     const value = headers[name.toLowerCase()]
+    if (value === undefined && !required) continue
     expect(value, `${said}\nwithout the header ${name}`).toBeDefined()
     const validate = validatorOf(schema)
     expect(validate(schema.type === 'integer' ? Number(value) : value), `${said}\n${name}: ${value}`).toBe(

@@ -196,8 +196,8 @@ for (const { name, isPostgres, isInstalled, start } of dialects) {
       await alone.on(1, 'select 1')
       await using shop = open()
       const all = { ...tables, shelves: null, carts: 'id', people: 'id' }
-      await expect(shop.rebalance(all)).rejects.toThrow('b rejects rows of carts')
-      await b.query('insert into shelves values (1)')
+      await expect(shop.rebalance(all)).rejects.toThrow('the reference table shelves has different rows')
+      await b.query('update shelves set id = 1')
       await shop.rebalance(all)
       expect(await shop.search('select p.id from people p join carts c on c.id = p.id')).toHaveLength(
         IDS.length,

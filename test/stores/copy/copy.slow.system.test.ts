@@ -476,7 +476,7 @@ test.runIf(requireEtcd())(
     expect(stderr).toMatch(/1 key kept the remaining TTL.*left out 1 key on a lease/s)
     const { stdout } = await run('export', '--keyspace', 'cache-2', '--etcd', `${cluster.endpoints}`)
     // Keys share etcd leases, so each of the two puts added a sixteenth.
-    expect(JSON.parse(stdout.split('\n')[1]!).ttl_ms / DAY_MS).toBeCloseTo((17 / 16) ** 2)
+    expect(JSON.parse(stdout).ttl_ms / DAY_MS).toBeCloseTo((17 / 16) ** 2)
   },
   60_000,
 )

@@ -51,7 +51,7 @@ export type Responses = Readonly<Record<string, Answer>>
 
 export interface Answer {
   readonly description: string
-  readonly headers?: Readonly<Record<string, Header>>
+  readonly headers?: Readonly<Record<string, Header & { readonly required: boolean }>>
   readonly content?: Content
 }
 

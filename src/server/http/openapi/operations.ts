@@ -65,7 +65,7 @@ function requestBodyOf({ body, rawBody, requiresBody }: RouteDescription): Opera
 
 const answerOf = ({ description, headers, body }: Reply): Answer => ({
   description,
-  headers: headers && mapValues(headers, described),
+  headers: headers && mapValues(headers, (field) => ({ ...described(field), required: !field.isOptional() })),
   content:
     typeof body === 'string'
       ? { [body]: body.startsWith('text/') ? { schema: { type: 'string' } } : {} }
