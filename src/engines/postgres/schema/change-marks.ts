@@ -64,6 +64,6 @@ begin
     insert into ${schema}.entry values (part_key, '', at_commit)
       on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
     place := place + 1;
-    changes := array_append(changes, (at_commit, place, part_key, '')::${schema}.change);
+    changes := array_append(changes, (at_commit, place, part_key, '', null, null)::${schema}.change);
   end loop;
 end;`

@@ -153,7 +153,7 @@ begin
     end if;
     if was_present or part_value is not null then
       place := place + 1;
-      changes := array_append(changes, (at_commit, place, part_key, part_value)::${schema}.change);
+      changes := array_append(changes, (at_commit, place, part_key, part_value, null, null)::${schema}.change);
     end if;
     existed := array_append(existed, was_present);
     operation_keys := array_append(operation_keys, part_key);

@@ -49,7 +49,7 @@ ${indexSql(schema, 'lease_due', 'lease (due)')}
 -- The counters of appends.
 create table if not exists ${schema}.sequence (key bytea primary key, last bigint not null);
 
--- The change feed. A null value is a deletion.
+-- The change feed. A null value is a deletion, unless the row is a block; see add_changes.
 create table if not exists ${schema}.change (
   commit bigint not null,
   ordinal int not null,

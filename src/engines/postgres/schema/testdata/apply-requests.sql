@@ -47,6 +47,7 @@ begin
     has_expired_entries boolean;
     expired_keys bytea[];
     leased_keys bytea[];
+    last_ordinal int;
   begin
     select exists (select from dure.lease where due between lease_due_from and now_at),
         exists (select from dure.entry where due between marks.entry_due and now_at)
@@ -65,7 +66,8 @@ begin
         select due into marks.entry_due from dure.entry where key = expired_keys[5000];
       end if;
       with gone as (delete from dure.entry where key = any(expired_keys || leased_keys) returning key)
-      insert into dure.change select at_commit, row_number() over (order by key), key, null from gone;
+      select array(select key from gone order by key) into expired_keys;
+      last_ordinal := dure.add_changes(at_commit, 0, expired_keys, array_fill(null::bytea, array[cardinality(expired_keys)]));
     end if;
   end;
 
@@ -184,12 +186,16 @@ begin
                   from (select unnest(row_keys) as key, unnest(starts) as start, unnest(packed_sizes) as size,
                     unnest((request->>'ttls')::float8[]) as ttl_ms, generate_series(0, cardinality(starts) - 1) as nth) as put
                   where size >= 0;
-                insert into dure.change
-                  select first_version + (row_number() over () - 1) / rows_each, (row_number() over () - 1) % rows_each + 1,
-                    key, case when size >= 0 then substring(bytes from start + length(key) for size) end
-                  from (select unnest(row_keys) as key, unnest(starts) as start, unnest(packed_sizes) as size, unnest(found_versions) as version) as changed
+                if rows_each >= 16 and at_commit = first_version then
+                  select dure.add_changes(at_commit, 0, array_agg(key), array_agg(case when size >= 0 then substring(bytes from start + length(key) for size) end)) into place from (select unnest(row_keys) as key, unnest(starts) as start, unnest(packed_sizes) as size, unnest(found_versions) as version) as changed
                   where (size >= 0 or size = -1 and version > 0) and substr(key, 1, 11) <> 'dure-blobs-'::bytea;
-                get diagnostics place = row_count;
+                else
+                  insert into dure.change
+                    select first_version + (row_number() over () - 1) / rows_each, (row_number() over () - 1) % rows_each + 1, key, case when size >= 0 then substring(bytes from start + length(key) for size) end
+                    from (select unnest(row_keys) as key, unnest(starts) as start, unnest(packed_sizes) as size, unnest(found_versions) as version) as changed
+                    where (size >= 0 or size = -1 and version > 0) and substr(key, 1, 11) <> 'dure-blobs-'::bytea;
+                  get diagnostics place = row_count;
+                end if;
                 result := jsonb_build_object('committed', true, 'version', at_commit, 'firstVersion', first_version, 'present', present);
                 if request->'isUnindexed' is null then
                   operation_keys := row_keys[:(request->'count')::int];
@@ -295,8 +301,14 @@ begin
                       ) and at_commit
                     then
                       with recent as materialized (
-                        (select commit, ordinal, key, value is null as is_deleted from dure.change
-                          where commit > (part->'emptyAt')::bigint limit 1000)
+                        (select commit, ordinal, key, value is null as is_deleted
+                          from (
+                            select commit, nth as ordinal, coalesce(block_key, key) as key, coalesce(content, value) as value from (
+                              select commit, key, value, generate_series(ordinal - coalesce(cardinality(keys), 1) + 1, ordinal) as nth,
+                                unnest(keys) as block_key, unnest(contents) as content
+                              from (select * from dure.change where commit > (part->'emptyAt')::bigint) as stored
+                            ) as unpacked
+                          ) as change limit 1000)
                         -- The changes of earlier requests of this batch may not be in the table yet.
                         union all select commit, ordinal, key, value is null from unnest(changes)
                       )
@@ -379,13 +391,14 @@ begin
                 -- The changes of a few rows share the statement that ends the batch.
                 if cardinality(old_rows) < 8 then
                   for i in 1 .. cardinality(old_rows) loop
-                    changes := changes || array[(at_commit, 2 * i - 1, old_keys[i], null), (at_commit, 2 * i, new_keys[i], new_values[i])]::dure.change[];
+                    changes := changes || array[
+                      (at_commit, 2 * i - 1, old_keys[i], null, null, null), (at_commit, 2 * i, new_keys[i], new_values[i], null, null)]::dure.change[];
                   end loop;
                 else
-                  insert into dure.change select * from (
-                    select at_commit, generate_series(1, place, 2), unnest(old_keys) as key, null
-                    union all select at_commit, generate_series(2, place, 2), unnest(new_keys), unnest(new_values)
-                  ) as moved where substr(key, 1, 11) <> 'dure-blobs-'::bytea;
+                  select dure.add_changes(at_commit, 0, array_agg(key), array_agg(value)) into place from (
+                    select unnest(array[old_key, new_key]) as key, unnest(array[null, new_value]) as value
+                    from (select unnest(old_keys) as old_key, unnest(new_keys) as new_key, unnest(new_values) as new_value) as moved
+                  ) as changed;
                 end if;
                 if not is_reserved then
                   operation_keys := array(select unnest(array[old_key, new_key]) from unnest(old_keys, new_keys) as moved (old_key, new_key));
@@ -470,7 +483,7 @@ begin
                     end if;
                     if was_present or part_value is not null then
                       place := place + 1;
-                      changes := array_append(changes, (at_commit, place, part_key, part_value)::dure.change);
+                      changes := array_append(changes, (at_commit, place, part_key, part_value, null, null)::dure.change);
                     end if;
                     existed := array_append(existed, was_present);
                     operation_keys := array_append(operation_keys, part_key);
@@ -522,7 +535,7 @@ begin
                 insert into dure.entry values (part_key, '', at_commit)
                   on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
                 place := place + 1;
-                changes := array_append(changes, (at_commit, place, part_key, '')::dure.change);
+                changes := array_append(changes, (at_commit, place, part_key, '', null, null)::dure.change);
               end loop;
             end;
           end if;
@@ -544,7 +557,7 @@ begin
     declare
       horizon bigint := (select max(commit) from dure.moment where at < now_at - interval '10 minutes');
       -- A commit removes more changes than it adds, so the clean-up ends under any load.
-      rows_max bigint := 5000 + (select count(*) from dure.change where commit > first_commit);
+      rows_max bigint := 5000 + (select coalesce(sum(1 + coalesce(pg_column_size(keys) + pg_column_size(contents), 0) / 2000), 0) from dure.change where commit > first_commit);
       is_hourly constant boolean := not exists (select from dure.moment where at >= date_trunc('hour', now_at));
       removed bigint;
       is_complete boolean := true;
@@ -571,8 +584,15 @@ begin
       marks.entry_due := least(now_at, (select min(due) from dure.entry where due between marks.entry_due and now_at));
       update dure.state set compacted = horizon where commits = first_commit and compacted < horizon;
       delete from dure.moment where commit < horizon;
-      delete from dure.change where ctid = any(array(select ctid from dure.change where commit > marks.cleaned_commit and commit <= horizon limit rows_max));
-      get diagnostics removed = row_count;
+      with counted as (
+        select address, stored_rows, sum(stored_rows) over (rows unbounded preceding) as total_rows from (
+          select ctid as address, 1 + coalesce(pg_column_size(keys) + pg_column_size(contents), 0) / 2000 as stored_rows from dure.change
+          where commit > marks.cleaned_commit and commit <= horizon limit rows_max
+        ) as outdated
+      ), gone as (
+        delete from dure.change where ctid = any(array(select address from counted where total_rows - stored_rows < rows_max))
+      )
+      select coalesce(max(total_rows), 0) into removed from counted;
       is_complete := is_complete and removed < rows_max;
       delete from dure.answer where ctid = any(array(select ctid from dure.answer where due >= marks.cleaned_at and due < now_at limit rows_max));
       get diagnostics removed = row_count;
@@ -600,11 +620,25 @@ begin
       prefixes bytea[];
       hinted bytea[] := '{}';
       one dure.watcher;
+      has_blocks boolean;
       is_offered boolean;
       sent text;
     begin
-      select array_agg(after), array_agg(after) filter (where is_put), array_agg(key) filter (where is_put) into after_changed, after_put, put_keys
-        from (select key, key || decode('00', 'hex') as after, value is not null as is_put from dure.change where commit > first_commit order by key) as changed;
+      select array_agg(after), array_agg(after) filter (where is_put), array_agg(key) filter (where is_put), bool_or(is_block) into after_changed, after_put, put_keys, has_blocks
+        from (select key, key || decode('00', 'hex') as after, value is not null as is_put, keys is not null as is_block from dure.change where commit > first_commit order by key) as changed;
+      if has_blocks then
+        -- A block is unpacked only if a range is registered under its prefix.
+        select array_agg(after), array_agg(after) filter (where is_put), array_agg(key) filter (where is_put) into after_changed, after_put, put_keys from (
+          select key, key || decode('00', 'hex') as after, value is not null as is_put from (
+            select commit, nth as ordinal, coalesce(block_key, key) as key, coalesce(content, value) as value from (
+              select commit, key, value, generate_series(ordinal - coalesce(cardinality(keys), 1) + 1, ordinal) as nth,
+                unnest(keys) as block_key, unnest(contents) as content
+              from (select * from dure.change where commit > first_commit and (keys is null or exists (
+                select from dure.watcher where prefix = any(array['', substring(key for position(decode('00', 'hex') in key)), key]) and due > now_at offset 0))) as stored
+            ) as unpacked
+          ) as change order by key
+        ) as changed;
+      end if;
       first_prefix := substring(after_changed[1] for position(decode('00', 'hex') in after_changed[1]) + position(decode('00', 'hex') in substring(after_changed[1] from position(decode('00', 'hex') in after_changed[1]) + 1)));
       prefixes := array['', substring(first_prefix for position(decode('00', 'hex') in first_prefix)), first_prefix];
       -- Most commits stay within one queue, lock or topic.
