@@ -5,7 +5,7 @@ import { ASYNCHRONOUS_COMMIT } from './clients.ts'
 import { fragment } from './fragment.ts'
 import { ENTER_READ_COMMITTED_SQL, isStaleSnapshotPossibleSql } from './lock-function.ts'
 import { hintedRowSql, MAY_NOTIFY_SQL, OFFER_NOTIFICATION, OFFERED_HINT } from './notifications.ts'
-import { controlPrefixSql, JOB_BYTES_MAX } from './plan-key.ts'
+import { controlPrefixSql, JOB_BYTES_MAX } from './plan-keys.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { HIGH_CHURN_OPTIONS } from './staging.ts'
 import { indexSql } from './tables.ts'
@@ -173,7 +173,7 @@ declare
 begin
   if not exists (select from ${schema}.entry where key = queue || ${bytesSql('limits\0')} and version = taker.limits_version) then return false; end if;
   -- The delay of the job is checked below.
-  plan := ${schema}.plan_key(queue, new_key, 'ffffffffffffffff');
+  select * into plan from ${schema}.plan_keys(queue, array[new_key], 'ffffffffffffffff');
   if plan.verdict is distinct from 'only' then return false; end if;
   hash := substring(new_key from length(queue) + 5);
   run_key := plan.run_key;

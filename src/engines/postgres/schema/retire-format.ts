@@ -15,6 +15,7 @@ const RETIRED_ROUTINES = [
   'run_pass_hint_on(listener, subscription, hex_keys)',
   'accept_offer(claimed_key, offered, is_last, ahead)',
   'run_accept_offer(claimed_key, offered, is_last, ahead, is_accepted)',
+  'plan_key(queue, row_key, moment, verdict, place, job_row, job_key, run_key, run_value, slot_key, state_row, state_key, new_state, sorted)',
   'grant_lease(lease_ttl)',
   'require_commit(seen)',
   'read_ranges(ranges, range_index, key, value, version)',

@@ -9,7 +9,7 @@ import { JobClaimer } from '../../../../src/blocks/queue/claim/job-claimer.ts'
 import { enqueue } from '../../../../src/blocks/queue/job-moves.ts'
 import { kindOf, queuePrefix, rowKey, withoutLabel } from '../../../../src/blocks/queue/job-rows.ts'
 import { hashOf, putNotice } from '../../../../src/blocks/queue/keys/group-rows.ts'
-import { planKeySql } from '../../../../src/engines/postgres/schema/plan-key.ts'
+import { planKeysSql } from '../../../../src/engines/postgres/schema/plan-keys.ts'
 import { startKeysSql } from '../../../../src/engines/postgres/schema/start-keys.ts'
 import { text, utf8 } from '../../../../src/foundation/bytes.ts'
 import { DureError } from '../../../../src/foundation/errors.ts'
@@ -23,13 +23,14 @@ import { isLong } from '../../../support/size.ts'
 import { NOW_MS, randomKeyRows } from './random-key-rows.ts'
 
 const SEEDS = isLong ? 3_000 : 200
-const FUNCTIONS = planKeySql('dure') + startKeysSql('dure')
+const FUNCTIONS = planKeysSql('dure') + startKeysSql('dure')
 
 /** Each replaces a part of the SQL. */
 const MUTANTS: Record<string, readonly [from: string, to: string]> = {
   'ignores the order of commits': ['versions[i] < versions[i - 1]', 'false'],
-  'ignores an occupied slot': ['is_busy := true', 'is_busy := false'],
-  'trusts an outdated scan': ['sorted_version >= job_version', 'true'],
+  'ignores an occupied slot': ['first_job = 3 as is_busy', 'false as is_busy'],
+  'trusts an outdated scan': ['recorded[2] >= job_version', 'true'],
+  'ignores the second job': ['first_job : first_job + 1', 'first_job : first_job'],
   'gives an idle key no head start': [' - 60000', ''],
   'starts a key ahead of waiting work': ['visit.place > frontier', 'false'],
   'keeps no slot for an unusual key': ['room > visit.unusual_count', 'room > 0'],
@@ -222,6 +223,17 @@ describe.runIf(requirePostgres())('keys that start in a claim on PostgreSQL', { 
       result.committed && result.selected.flatMap(({ rows }) => rows.map(({ key }) => text(key))).sort(),
     ).toEqual(foreign.map((key) => text(key)).sort())
     expect(result.served?.started.map(({ key }) => text(key))).toEqual([expect.stringContaining(hash)])
+  })
+
+  test('a key that jsonb cannot represent leaves the other keys to the SQL', async () => {
+    const served: ServedKeys[] = []
+    await using worker = await claimerWith(recording(served), 5)
+    const position = { id: 'odd', priority: 0, dueAt: NOW_MS - 1 }
+    const odd = enqueue(worker.queue, { ...position, group: '\0', addedAt: 1, begun: 0, data: utf8('1') })
+    await commit(odd)
+    await worker.claim([...odd, ...(await addJobs(worker.queue, 2))])
+    expect(served[0]!.started).toHaveLength(2)
+    expect(worker.started).toHaveLength(3)
   })
 
   test('a claim starts nothing under limits that have changed', async () => {
