@@ -4,6 +4,7 @@ import { countRange, countRows } from '../../ports/key-value/count-rows.ts'
 import type { ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { RANGES_MAX } from '../../ports/key-value/validate-row-count.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { SurplusClaims } from './ahead-claims.ts'
 import { readDueTimes } from './debounce.ts'
 import {
   isDue,
@@ -152,6 +153,7 @@ class JobTally {
   readonly #options: ReadOptions | undefined
   /** Caches whether each session still exists. */
   readonly #isAliveBySession = new Map<string, boolean>()
+  readonly #surplus = new SurplusClaims()
   #dueTimes: ReturnType<typeof readDueTimes> | undefined
 
   constructor(
@@ -193,7 +195,8 @@ class JobTally {
     }
     // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
     const hasStarted = kind === 'run' && debouncedTo === undefined && !job.isRecovering
-    if (hasStarted && (await this.#isAlive(withoutLabel(row).holder.session))) {
+    const holder = hasStarted ? withoutLabel(row).holder : undefined
+    if (holder !== undefined && !this.#surplus.includes(holder) && (await this.#isAlive(holder.session))) {
       counts.running++
       return
     }

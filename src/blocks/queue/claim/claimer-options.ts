@@ -5,6 +5,7 @@ import type { MalformedRow, QueueRef, StoredJob } from '../job-rows.ts'
 import type { PerKey } from '../keys/key-limits.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { ConcurrencySlots } from './concurrency-slots.ts'
+import type { JobsAhead } from './jobs-ahead.ts'
 import type { RetryShare } from './retry-share.ts'
 
 export interface OfferedJobs {
@@ -31,6 +32,8 @@ export interface ClaimerOptions extends QueueRef {
   readonly claimsMax?: () => number | undefined
   /** Set if the store may claim jobs for the worker, which then has no rate limit, quota or batches. */
   readonly offers?: OfferedJobs | undefined
+  /** Set if the worker may claim more jobs than it has free slots. */
+  readonly ahead?: JobsAhead | undefined
   readonly retryShare?: RetryShare | undefined
   readonly slots: ConcurrencySlots
   /** Receives the rows that cannot be decoded as jobs. The claimer skips them. */

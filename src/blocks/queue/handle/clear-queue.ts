@@ -6,14 +6,17 @@ import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { callNames } from '../../../ports/key-value/names.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { backoffTimers, pause } from '../../core/block-context.ts'
 import { countThatFits, withoutRepeats } from '../../core/rows/commit-size.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
+import { AHEAD_WAIT_MS_MAX, SurplusClaims } from '../ahead-claims.ts'
 import { debounceKey } from '../debounce.ts'
 import { findJob } from '../find-job.ts'
 import { countJobs } from '../job-counts.ts'
 import {
   decodeJobOrError,
   kindOf,
+  LABEL_BYTES_MAX,
   partRange,
   positionOf,
   type QueueRef,
@@ -32,11 +35,28 @@ const JOBS_PER_READ = 60
 /** One page is cancelled in concurrent commits, which a store can flush together. */
 const PAGE = { limit: 1_000, valueBytesMax: 1_024 } as const
 
-/** Cancels the waiting and delayed jobs in one pass, and returns their number. */
+/** Cancels the waiting and delayed jobs, and returns their number. */
 export async function clearQueue(target: QueueRef, options?: CallOptions): Promise<number> {
   const advice = 'select jobs with queue.list(), and cancel each with queue.get(id).cancel()'
   checkOptions('queue.clear', options, callNames, wholeQueue('queue.clear', advice))
   await offerRevocationsOf(target.context.store).revokeOffer?.(queuePrefix(target.queue), options)
+  const hadSurplus = await hasSurplusClaims(target, options)
+  const count = await clearOnce(target, options)
+  if (!hadSurplus && !(await hasSurplusClaims(target, options))) return count
+  // A job that was claimed ahead may be running, so it was left alone. After this time it has started, or is back in the queue.
+  await pause(backoffTimers(target.context.runtime), 2 * AHEAD_WAIT_MS_MAX)
+  return count + (await clearOnce(target, options))
+}
+
+async function hasSurplusClaims({ context, queue }: QueueRef, options?: CallOptions): Promise<boolean> {
+  const surplus = new SurplusClaims()
+  const labels = { ...options, valueBytesMax: LABEL_BYTES_MAX }
+  for await (const row of context.store.range(partRange(queue, 'run'), labels))
+    if (surplus.includes(withoutLabel(row).holder)) return true
+  return false
+}
+
+async function clearOnce(target: QueueRef, options?: CallOptions): Promise<number> {
   let count = await clearInBulk(target, REASON, options)
   for (const kind of ['job', 'group', 'run'] as const) {
     for await (const page of readPages(target.context.store, partRange(target.queue, kind), {
