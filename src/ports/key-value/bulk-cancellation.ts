@@ -10,8 +10,8 @@ export const TRACE_FIELD = { start: ',"trace":"', length: 66 } as const
 export interface CancellationTemplate {
   /** The metadata after the time, without the trace. */
   readonly metadata: string
-  /** The outcome after the time, and its TTL. Absent if the jobs keep no outcome. */
-  readonly outcome?: { readonly rest: string; readonly ttlMs: number }
+  /** The outcome after the time, its TTL, and whether it may share a page. Absent if the jobs keep no outcome. */
+  readonly outcome?: { readonly rest: string; readonly ttlMs: number; readonly isPageable: boolean }
 }
 
 export interface BulkCancellation {
@@ -20,7 +20,7 @@ export interface BulkCancellation {
   readonly limit: number
   /** The number of bytes before the id in a job's key. */
   readonly idOffset: number
-  /** With a job's id, this is the key of its outcome. */
+  /** With a job's id or the name of a page, this is the key of its outcome. */
   readonly outcomePrefix: Uint8Array
   readonly templates: readonly CancellationTemplate[]
 }

@@ -11,6 +11,7 @@ export const COMMIT_BYTES_MAX = 1_500_000
 /**
  * Returns how many jobs from the start of the list fit into one commit; the first job is always included. It assumes
  * that a job without `comparisons` has no more of them than operations, and reserves room for `extraComparisons`.
+ * `countOf` returns how many operations the next job adds, if the caller merges some of them.
  */
 export function countThatFits(
   jobs: readonly {
@@ -18,11 +19,12 @@ export function countThatFits(
     readonly comparisons?: readonly Comparison[]
   }[],
   extraComparisons = 0,
+  countOf = (operations: readonly Operation[]): number => operations.length,
 ): number {
   let count = extraComparisons
   let sizeBytes = 0
   const end = jobs.findIndex(({ operations, comparisons }, at) => {
-    count += Math.max(operations.length, comparisons?.length ?? 0)
+    count += Math.max(countOf(operations), comparisons?.length ?? 0)
     for (const each of operations) sizeBytes += each.kind === 'put' ? each.value.length : 0
     return at > 0 && (count > limits.commitOperationsMax || sizeBytes > COMMIT_BYTES_MAX)
   })

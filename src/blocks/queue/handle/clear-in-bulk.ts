@@ -9,6 +9,7 @@ import {
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { readPage } from '../../core/rows/read-pages.ts'
 import { decodeJobOrError, jobKey, partRange, type QueueRef, rowKey } from '../job-rows.ts'
+import { isPageablePut } from '../pages/write-pages.ts'
 import { cancellationOf } from './end-job.ts'
 
 /** The rows at the start of each step, from which its templates are made. */
@@ -61,7 +62,8 @@ async function templateOf(
   if (others.length > 0 || put.kind !== 'put' || !equalBytes(put.key, rowKey(target.queue, 'end', job.id)))
     return undefined
   const outcome = after(`${JOB_TEXT.outcomeStart}${time}`, text(put.value))
-  return outcome === undefined ? undefined : { metadata, outcome: { rest: outcome, ttlMs: put.ttlMs! } }
+  if (outcome === undefined) return undefined
+  return { metadata, outcome: { rest: outcome, ttlMs: put.ttlMs!, isPageable: isPageablePut(put) } }
 }
 
 const after = (start: string, whole: string): string | undefined =>

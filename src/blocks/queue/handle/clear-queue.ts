@@ -25,6 +25,7 @@ import {
 } from '../job-rows.ts'
 import { Section } from '../keys/group-rows.ts'
 import { wholeQueue } from '../option-advice.ts'
+import { pagedCounter, withPages } from '../pages/write-pages.ts'
 import { clearInBulk } from './clear-in-bulk.ts'
 import { cancellationOf, type Ending } from './end-job.ts'
 import { pagesOfKeys } from './list-jobs.ts'
@@ -140,7 +141,7 @@ async function cancelRows(
   const refused: Uint8Array[] = []
   const commits = batches.map(async (batch) => {
     const comparisons = batch.flatMap((ending) => ending.comparisons)
-    const operations = withoutRepeats(batch.flatMap((ending) => ending.operations))
+    const operations = withPages(withoutRepeats(batch.flatMap((ending) => ending.operations)))
     if (!(await target.context.store.commit({ comparisons, operations }, options)).committed)
       refused.push(...batch.map((ending) => ending.comparisons[0]!.key))
   })
@@ -155,7 +156,7 @@ async function cancelRows(
  * need separate commits, because the rows to delete for each depend on whether the other still exists.
  */
 function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
-  const fitting = endings.slice(0, countThatFits(endings))
+  const fitting = endings.slice(0, countThatFits(endings, 0, pagedCounter()))
   const compared = new Set<string>()
   const end = fitting.findIndex(
     ({ comparisons }) =>

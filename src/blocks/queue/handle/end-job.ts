@@ -7,7 +7,16 @@ import { readDebounced } from '../debounce.ts'
 import type { JobRows } from '../find-job.ts'
 import { withdraw } from '../job-moves.ts'
 import { cancelledMessage, cancelledOutcome, completionOperations, expiredOutcome } from '../job-outcome.ts'
-import { attemptName, isExpired, mayHaveProgress, type QueueRef, rowKey, withoutLabel } from '../job-rows.ts'
+import {
+  attemptName,
+  isExpired,
+  mayHaveProgress,
+  type QueueRef,
+  rowKey,
+  runsOf,
+  withoutLabel,
+} from '../job-rows.ts'
+import { allowPage } from '../pages/write-pages.ts'
 import { decodeLease, REMOTE_WORKER } from '../remote-lease.ts'
 import { decodeLive, startOfAttempt } from './job-state.ts'
 
@@ -72,9 +81,11 @@ export async function cancellationOf(
     const noticeMs = withoutLabel(live!).holder.worker === REMOTE_WORKER ? decodeLease(lease).leaseMs : 0
     operations.push(...markAborted(queue, { ...job, session: session! }, DEFAULT_GRACE_MS + noticeMs))
   }
+  const distinct = withoutRepeats(operations)
   return {
     comparisons,
-    operations: withoutRepeats(operations),
+    // After an attempt, a remote worker may ask for the job's own row, and a purge may have saved keys to delete.
+    operations: runsOf(job) === 0 ? allowPage(queue, job, distinct) : distinct,
     isExpired: hasExpired,
     isRunning: lease !== undefined && !job.isRecovering,
   }

@@ -25,7 +25,7 @@ export const IS_CURRENT = '(entry.due is null or entry.due > statement_timestamp
  * Like `offset 0`, but also divides the planner's estimate by ten. That estimate is a share of the whole table, and in a
  * large store would make each query spend seconds on JIT compilation.
  */
-const NO_LIMIT = 'limit (select null::bigint)'
+export const NO_LIMIT = 'limit (select null::bigint)'
 
 /** A subquery for a column of the row with this key. */
 export const storedSql = (schema: string, column: 'value' | 'version', key: string): string =>

@@ -22,6 +22,7 @@ export function encodeBulkCancellation({
       base64(utf8(metadata)),
       outcome && base64(utf8(outcome.rest)),
       outcome?.ttlMs,
+      outcome?.isPageable,
     ]),
   }
   return JSON.stringify({ cancel })
