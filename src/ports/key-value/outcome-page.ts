@@ -34,13 +34,15 @@ export const isPageName = (name: string): boolean => name.startsWith(PAGE_MARK, 
 export const bucketOf = (id: string): string => id.slice(0, BUCKET_LENGTH) + PAGE_MARK
 
 const boundOf = (id: string): string => id.slice(BUCKET_LENGTH, ID_LENGTH)
+const invert = (bound: string): string =>
+  Array.from(bound, (digit) => INVERTED_DIGITS[ID_DIGITS.indexOf(digit)]).join('')
 
 /**
  * The start of the name of a page whose last id is this one. The pages that end later sort before it. So one range
  * has a job's own row and all pages that may hold it, but no outcomes of the jobs ahead of it.
  */
 export const pageEndingAt = (id: string): string =>
-  bucketOf(id) + Array.from(boundOf(id), (digit) => INVERTED_DIGITS[ID_DIGITS.indexOf(digit)]).join('')
+  bucketOf(id) + invert(boundOf(id))
 
 export function pageName(outcomes: readonly PagedOutcome[]): string {
   const ids = outcomes.map(({ id }) => id).sort()
@@ -49,6 +51,10 @@ export function pageName(outcomes: readonly PagedOutcome[]): string {
 
 /** No id of the page with this name sorts before the result. */
 export const firstIdOf = (name: string): string => name.slice(0, BUCKET_LENGTH) + name.slice(-BOUND_LENGTH)
+
+/** All ids of the page with this name sort before the result. */
+export const idsEndOf = (name: string): string =>
+  name.slice(0, BUCKET_LENGTH) + invert(name.slice(-2 * BOUND_LENGTH, -BOUND_LENGTH)) + PAGE_MARK
 
 export const pageText = (outcomes: readonly PagedOutcome[]): string =>
   outcomes.map(({ id, json }) => `${id} ${json}`).join('\n')

@@ -1,9 +1,11 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { decodeJob, encodeJob, jobKey, partRange } from '../../../src/blocks/queue/job-rows.ts'
+import { isPage, nameOf, unpackPage } from '../../../src/blocks/queue/pages/read-pages.ts'
 import { type Dure, open, type Queue } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { bulkCancellationsOf } from '../../../src/ports/key-value/bulk-cancellation.ts'
+import { decodePage, pageName, pageText } from '../../../src/ports/key-value/outcome-page.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { ask } from '../../support/servers/ask.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
@@ -27,13 +29,17 @@ describe.runIf(requirePostgres())('clear() on the server', { timeout: 60_000 }, 
   const rangeOf = (queue: string) => prefixRange(utf8(`+queue\0${queue}\0`))
   const rowsOf = (queue: string) => Array.fromAsync(dure.store.range(rangeOf(queue), { withExpiry: true }))
 
-  /** Returns the rows without the time of the cancellation. */
+  /** Returns the rows without the time of the cancellation, and with the outcomes of each page in its place. */
   const stateOf = async (queue: string) =>
-    (await rowsOf(queue)).map(({ key, value, ttlMs }) => ({
-      key: text(key),
-      value: text(value).replace(/^(\{"job":\[\d+),\d+/, '$1'),
-      ttlHours: ttlMs && Math.round(ttlMs / 3_600_000),
-    }))
+    (await rowsOf(queue))
+      .flatMap((row) =>
+        (isPage(row.key) ? unpackPage(queue, row) : [row]).map(({ key, value }) => ({
+          key: text(key),
+          value: text(value).replace(/^(\{"job":\[\d+),\d+/, '$1'),
+          ttlHours: row.ttlMs && Math.round(row.ttlMs / 3_600_000),
+        })),
+      )
+      .sort((left, right) => (left.key < right.key ? -1 : 1))
 
   /** Returns the result of `clear`, and the number of jobs that each step has cancelled on the server. */
   async function clear(queue: Pick<Queue<unknown>, 'clear'>) {
@@ -99,11 +105,17 @@ describe.runIf(requirePostgres())('clear() on the server', { timeout: 60_000 }, 
     expect(await clear(queue)).toEqual({ count: 4_501, steps: [2_000, 2_000, 501] })
 
     expect(await ended).toBe('job-cancelled')
+    const pages = await rowsOf('long')
+    for (const { key, value } of pages) {
+      const outcomes = decodePage(value)
+      expect([nameOf(key), text(value)]).toEqual([pageName(outcomes), pageText(outcomes)])
+    }
+    expect(pages.length).toBeLessThan(200)
     let changes = 0
     for await (const change of dure.store.watch(rangeOf('long'), { from })) {
       if (change.kind === 'put') rows.set(text(change.key), text(change.value))
       else rows.delete(text(change.key))
-      if (++changes === 2 * 4_501) break
+      if (++changes === 4_501 + pages.length) break
     }
     expect(rows).toEqual(new Map((await rowsOf('long')).map(({ key, value }) => [text(key), text(value)])))
   })
@@ -117,10 +129,9 @@ describe.runIf(requirePostgres())('clear() on the server', { timeout: 60_000 }, 
       .work(({ id }) => void ran.add(id), { concurrency: 50 })
     const { count } = await clear(queue)
     await worker.close()
-    const ends = await Array.fromAsync(dure.store.range(partRange('raced', 'end')))
-    const cancelled = ends.filter(({ value }) => text(value).includes('"ended":"cancelled"'))
+    const cancelled = await Array.fromAsync(queue.list({ state: 'cancelled' }))
     expect(cancelled).toHaveLength(count)
-    expect(cancelled.filter(({ key }) => ran.has(text(key).split('\0').at(-1)!))).toEqual([])
+    expect(cancelled.filter(({ id }) => ran.has(id))).toEqual([])
     expect(count + ran.size + (await queue.count()).waiting).toBe(jobs.length)
   })
 })

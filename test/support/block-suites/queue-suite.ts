@@ -3,6 +3,7 @@ import type { Dure, PerKey } from '../../../src/entries/index.ts'
 import { text, utf8 } from '../../../src/foundation/bytes.ts'
 import { prefixRange } from '../../../src/ports/key-value/prefix-range.ts'
 import { eventually, waitMs } from '../waiting.ts'
+import { outcomePageSuite } from './outcome-page-suite.ts'
 
 export type Hook = readonly [tenant: string, number: number]
 
@@ -19,6 +20,8 @@ export function latch() {
 
 /** The behaviour of keys, results and dead letters that every engine must show. `clients` returns clients of one store. */
 export function queueSuite(clients: () => readonly [Dure, Dure]): void {
+  outcomePageSuite(clients)
+
   test('the concurrency limit of a key is reached, and not exceeded, across workers', async () => {
     const queues = clients().map((dure) => dure.queue<Hook>('limit', keyed({ concurrency: 2 })))
     const running = { a: 0, b: 0 }

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../../foundation/bytes.ts'
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
-import { BUCKET_LENGTH, bucketOf, firstIdOf } from '../../../ports/key-value/outcome-page.ts'
+import { BUCKET_LENGTH, bucketOf, firstIdOf, idsEndOf } from '../../../ports/key-value/outcome-page.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { readPages } from '../../core/rows/read-pages.ts'
 import { type QueueRef, rowKey } from '../job-rows.ts'
@@ -40,8 +40,11 @@ export async function* mergePages(
     // The pages of a bucket follow its own rows, so they may be in a later part.
     const ahead = open === undefined || open === known ? [] : await keysOfPages(ref, open, call)
     known = open
-    for (const key of keys.concat(ahead))
-      unread.push({ key, firstKey: rowKey(queue, 'end', firstIdOf(nameOf(key))) })
+    for (const key of keys.concat(ahead)) {
+      const name = nameOf(key)
+      if (compareBytes(rowKey(queue, 'end', idsEndOf(name)), from) > 0)
+        unread.push({ key, firstKey: rowKey(queue, 'end', firstIdOf(name)) })
+    }
     unread.sort((left, right) => compareBytes(left.firstKey, right.firstKey))
     ready.push(...own)
     const isReached = (key: Uint8Array): boolean => last === undefined || compareBytes(key, last) <= 0

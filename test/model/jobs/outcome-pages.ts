@@ -1,0 +1,51 @@
+import { isDeepStrictEqual } from 'node:util'
+import * as fc from 'fast-check'
+import { partRange } from '../../../src/blocks/queue/job-rows.ts'
+import { isPage, unpackPage } from '../../../src/blocks/queue/pages/read-pages.ts'
+import type { Queue } from '../../../src/blocks/queue/queue.ts'
+import { text } from '../../../src/foundation/bytes.ts'
+import { Guarantee, Violation } from '../../support/guarantee.ts'
+import { variant } from '../harness/draw.ts'
+import type { World } from '../harness/world.ts'
+import { type Operation, operation, setup, threeKeys } from './generator.ts'
+
+const FINDS_PAGED = new Guarantee('jobs', 'a job that shares its row is listed once, in order, and found by its id')
+
+/** Bursts of instant jobs on workers with many slots, so that they end together. */
+export const burstsSetup: typeof setup = fc.tuple(setup, fc.boolean()).map(([drawn, hasKeys]) => ({
+  usual: { options: {}, uniqueKey: undefined, debounce: undefined, behaviour: {} },
+  queue: { key: hasKeys ? threeKeys : undefined, keepMs: drawn.queue.keepMs || undefined },
+  perKey: {},
+  work: { ...drawn.work, concurrency: 12, perSecond: undefined },
+  batch: drawn.batch,
+  quota: undefined,
+}))
+
+export const burstsOperation: fc.Arbitrary<Operation> = fc.oneof(
+  {
+    weight: 12,
+    arbitrary: operation.map((drawn) =>
+      drawn.kind === 'add' && drawn.own === undefined ? { ...drawn, count: drawn.count + 7 } : drawn,
+    ),
+  },
+  variant(1, 'clear', {}),
+)
+
+/** Compares the outcomes in pages with what the public API shows. On real time, jobs would end or expire meanwhile. */
+export async function checkPagedJobs(world: World, queue: Queue<number, string>): Promise<void> {
+  if (!world.environment.isVirtual) return
+  const rows = await Array.fromAsync(world.observer.store.range(partRange(queue.name, 'end')))
+  const ids = rows
+    .filter(({ key }) => isPage(key))
+    .flatMap((page) => unpackPage(queue.name, page).map(({ key }) => text(key).split('\0')[3]!))
+    .sort()
+  if (ids.length === 0) return
+  FINDS_PAGED.applied()
+  const listed = (await Array.fromAsync(queue.list())).filter(({ id }) => ids.includes(id))
+  const listedIds = listed.map(({ id }) => id)
+  if (!isDeepStrictEqual(listedIds, ids)) throw new Violation(FINDS_PAGED, `${listedIds} instead of ${ids}`)
+  for (const { cursor: _, ...job } of listed) {
+    const state = await queue.get(job.id).state()
+    if (!isDeepStrictEqual(state, job)) throw new Violation(FINDS_PAGED, JSON.stringify({ job, state }))
+  }
+}
