@@ -21,6 +21,7 @@ import {
   laterAddsOperation,
   laterAddsSetup,
 } from './jobs/generator.ts'
+import { burstsOperation, burstsSetup } from './jobs/outcome-pages.ts'
 import { keyControlsOfJobs, keyControlsOfSagas } from './key-controls/application.ts'
 import { projectionDeploys } from './projection-deploys/application.ts'
 import { projections } from './projections/application.ts'
@@ -78,6 +79,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { keyControlsOfSagas },
   { jobs: { ...jobs, setup: laterAddsSetup, operation: laterAddsOperation } },
   { sagaEndings },
+  { jobs: { ...jobs, setup: burstsSetup, operation: burstsOperation } },
 ]
 const MILLION = 1_000_000
 

@@ -21,6 +21,7 @@ import { concurrencyAt, type History, type Job, type Observation, resultOf } fro
 import { keyGuarantees, timedKeyGuarantees } from './key-guarantees.ts'
 import { laterAddGuarantees, recordReplacement, recordSuccessors } from './later-adds.ts'
 import { laws } from './laws.ts'
+import { checkPagedJobs } from './outcome-pages.ts'
 
 const KEEPS_RECORD = new Guarantee('jobs', 'with history, an ended job keeps its record')
 const PURGES_OWN_JOBS = new Guarantee('jobs', 'a purge deletes the ended jobs of its key, and no others')
@@ -265,6 +266,7 @@ class JobsApplication implements Application<Operation> {
   }
 
   async cleanUp(): Promise<void> {
+    await checkPagedJobs(this.#world, this.#queue)
     if (this.#history.setup.queue.history) await this.#checkRecords()
     const before = await Array.fromAsync(this.#queue.list())
     const others = before.filter(({ key }) => key !== 'a')

@@ -222,5 +222,5 @@ export const laterAddsOperation: typeof operation = operation.map((drawn) =>
 export const recent = { 'jobs.work': retryLimits, 'jobs.usual.options': handlerTimeout }
 
 export type Setup = Drawn<typeof setup> & { readonly work: RetryLimits }
-/** Only `offers.ts` draws `clear`. */
+/** Only `offers.ts` and `outcome-pages.ts` draw `clear`. */
 export type Operation = Drawn<typeof operation> | { readonly kind: 'clear' }
