@@ -41,8 +41,7 @@ const invert = (bound: string): string =>
  * The start of the name of a page whose last id is this one. The pages that end later sort before it. So one range
  * has a job's own row and all pages that may hold it, but no outcomes of the jobs ahead of it.
  */
-export const pageEndingAt = (id: string): string =>
-  bucketOf(id) + invert(boundOf(id))
+export const pageEndingAt = (id: string): string => bucketOf(id) + invert(boundOf(id))
 
 export function pageName(outcomes: readonly PagedOutcome[]): string {
   const ids = outcomes.map(({ id }) => id).sort()

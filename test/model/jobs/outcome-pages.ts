@@ -9,7 +9,10 @@ import { variant } from '../harness/draw.ts'
 import type { World } from '../harness/world.ts'
 import { type Operation, operation, setup, threeKeys } from './generator.ts'
 
-const FINDS_PAGED = new Guarantee('jobs', 'a job that shares its row is listed once, in order, and found by its id')
+const FINDS_PAGED = new Guarantee(
+  'jobs',
+  'a job that shares its row is listed once, in order, and found by its id',
+)
 
 /** Bursts of instant jobs on workers with many slots, so that they end together. */
 export const burstsSetup: typeof setup = fc.tuple(setup, fc.boolean()).map(([drawn, hasKeys]) => ({

@@ -19,7 +19,9 @@ export function outcomePageSuite(clients: () => readonly [Dure, Dure]): void {
     const jobs = await queue.addMany(numbers(60))
     const results = Promise.all(jobs.map((job) => job.result()))
     const watched = Array.fromAsync(queue.get(jobs[1]!.id).watch())
-    await using _ = await other.queue<number, string>('paged').work(({ data }) => resultOf(data), { concurrency: 20 })
+    await using _ = await other
+      .queue<number, string>('paged')
+      .work(({ data }) => resultOf(data), { concurrency: 20 })
     expect(await results).toEqual(numbers(60).map(resultOf))
     expect((await watched).at(-1)).toMatchObject({ state: 'done', result: resultOf(1) })
     expect((await outcomeRows(dure, 'paged')).length).toBeLessThan(40)
@@ -45,7 +47,9 @@ export function outcomePageSuite(clients: () => readonly [Dure, Dure]): void {
     expect(listed.map(({ id }) => id)).toEqual(jobs.map(({ id }) => id))
     for (const { id } of jobs.filter((_, at) => at % 9 === 0))
       expect(await queue.get(id).state()).toMatchObject({ id, error: 'the queue was cleared' })
-    await eventually(async () => (await queue.purge({ olderThanMs: 0 })) && outcomeRows(dure, 'paged-clear')).toEqual([])
+    await eventually(
+      async () => (await queue.purge({ olderThanMs: 0 })) && outcomeRows(dure, 'paged-clear'),
+    ).toEqual([])
   })
 
   test("purges and erasures take a key's outcomes out of shared rows, which keep their expiry", async () => {

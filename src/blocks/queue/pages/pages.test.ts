@@ -137,5 +137,7 @@ test('a job that has the id of an outcome in a page as its idempotency key takes
 test('a queue whose outcomes are all in pages refuses newestFirst without a history', async () => {
   await using dure = await open()
   await putPage(dure.store, [1, 2, 3, 4])
-  await expect(Array.fromAsync(dure.queue('q').list({ newestFirst: true }))).rejects.toThrow('needs a history')
+  await expect(Array.fromAsync(dure.queue('q').list({ newestFirst: true }))).rejects.toThrow(
+    'needs a history',
+  )
 })
