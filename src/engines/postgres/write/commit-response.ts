@@ -13,8 +13,7 @@ export interface CommitResponse {
   readonly counts?: readonly number[]
   readonly hasMore?: readonly boolean[]
   /**
-   * The old keys and new values of the rows that a claim moved, in hexadecimal and separated by commas; see
-   * `movedRowsSql`.
+   * The old keys and new values of the rows that a claim moved, as `movedRowsSql` encodes them.
    */
   readonly moved?: string
   /** The result of the SQL function `start_keys`, if the claim has served job keys. `counts` then includes their rows. */

@@ -87,6 +87,16 @@ describe.runIf(requirePostgres())('blocks of the change feed', { timeout: 120_00
     expect(await feedRows()).toEqual([1, 1, 1, 1])
   })
 
+  test('a large claim replaces the rows at its destination, which lose their time to live', async () => {
+    const { url, store } = await start()
+    await store.put(utf8(`${QUEUE}run\x000007`), utf8('earlier'), { ttlMs: 600_000 })
+    await store.commit(jobs(numbers(20)))
+    expect(claimedValues(await store.claim!(claimOf(20)))).toEqual(numbers(20))
+    expect(
+      await ask(url, `select encode(value, 'escape') as value, due from dure.entry order by key`),
+    ).toEqual(numbers(20).map((id) => ({ value: `worker:${id}`, due: null })))
+  })
+
   test('a commit of large values, or of several prefixes, keeps a row for each change', async () => {
     const { store, feedRows } = await start()
     await store.commit({ operations: numbers(20).map((id) => put(QUEUE + id, 'x'.repeat(10_000))) })

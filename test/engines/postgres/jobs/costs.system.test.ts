@@ -106,7 +106,7 @@ describe.runIf(requirePostgres())('on PostgreSQL', () => {
     const connect = async () => cleanup.use(await open(options))
     const totals = async (): Promise<number[]> => {
       const text = `select (select sum(calls) from pg_stat_statements(false)) as calls,
-        count(distinct commit) as commits, count(*) as changes from dure.change`
+        count(distinct commit) as commits, sum(coalesce(cardinality(keys), 1)) as changes from dure.change`
       return Object.values((await lockstep.bypass(observer, text)).rows[0]).map(Number)
     }
     let doneCount = 0

@@ -386,15 +386,18 @@ begin
               place := 2 * cardinality(old_rows);
               if place > 0 then
                 delete from dure.entry where ctid = any(old_rows);
-                insert into dure.entry select unnest(new_keys), unnest(new_values), at_commit
-                  on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
-                -- The changes of a few rows share the statement that ends the batch.
                 if cardinality(old_rows) < 8 then
+                  insert into dure.entry select unnest(new_keys), unnest(new_values), at_commit
+                    on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
+                  -- The changes of a few rows share the statement that ends the batch.
                   for i in 1 .. cardinality(old_rows) loop
                     changes := changes || array[
                       (at_commit, 2 * i - 1, old_keys[i], null, null, null), (at_commit, 2 * i, new_keys[i], new_values[i], null, null)]::dure.change[];
                   end loop;
                 else
+                  -- For many rows, this costs less than an upsert.
+                  delete from dure.entry where key = any(new_keys);
+                  insert into dure.entry select unnest(new_keys), unnest(new_values), at_commit;
                   select dure.add_changes(at_commit, 0, array_agg(key), array_agg(value)) into place from (
                     select unnest(array[old_key, new_key]) as key, unnest(array[null, new_value]) as value
                     from (select unnest(old_keys) as old_key, unnest(new_keys) as new_key, unnest(new_values) as new_value) as moved
