@@ -73,7 +73,7 @@ test.runIf(requirePostgres())(
     expect(await queueOf(dure).count(PATIENT)).toMatchObject({ waiting: WAITING })
     await work(dure, NUMBERS.length)
     expect(ran.toSorted((a, b) => a - b)).toEqual(NUMBERS)
-    const results = [...finished, ...waiting].map(({ id }) => queueOf(dure).job(id).result(PATIENT))
+    const results = [...finished, ...waiting].map(({ id }) => queueOf(dure).get(id).result())
     expect(await Promise.all(results)).toEqual(NUMBERS.map((n) => 2 * n))
     expect(await ask(url, 'select from dure.change where keys is not null')).not.toEqual([])
   },
