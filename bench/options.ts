@@ -19,7 +19,7 @@ npm run bench -- all --full --output figures.json
 
 Benchmarks
   summary       short runs of the headline loads, against etcd, Redis and libraries on PostgreSQL (the default)
-  postgres-steady  jobs that arrive steadily, also beside a snapshot, and jobs with keys, against pg-boss and graphile-worker
+  postgres-steady  jobs that arrive steadily, also beside a snapshot, jobs with keys, and everyday drains, against pg-boss and graphile-worker
   speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight, against etcd
   processes     the same from 16 client processes with one call in flight each
   tls           writes and reads with and without TLS

@@ -11,6 +11,8 @@ export const STEADY_ROWS = [
   'high-rate',
   'busy-keys',
   'adjacent-keys',
+  'defaults',
+  'short-jobs',
 ] as const
 export type SteadyRow = (typeof STEADY_ROWS)[number]
 
@@ -26,6 +28,8 @@ export const SUMMARY_PARTS = [
   'postgres-snapshot',
   'postgres-busy-keys',
   'postgres-adjacent-keys',
+  'postgres-defaults',
+  'postgres-short-jobs',
   'speed',
   'processes',
   'locks',

@@ -1,3 +1,4 @@
+import type { Tuning } from '../contenders/job-queues.ts'
 import { type SteadySetup, SteadySystem } from '../load/steady-system.ts'
 import { formatSteadyResults, type SteadyResult } from '../report/steady-results.ts'
 import { formatNumber } from '../report/table.ts'
@@ -11,22 +12,39 @@ const LENGTHS = {
 } as const
 /** A drain of busy keys handles many more jobs a second, so it needs only this share of a round's length. */
 const DRAIN_SHARE = 0.3
+/** The same for a backlog without keys. */
+const BACKLOG_SHARE = 0.2
+const QUICK_BACKLOG_JOBS = 1_000
 
 const SYSTEMS = {
   Dure: { library: 'Dure', processes: 4 },
   'Dure, 16 processes': { library: 'Dure', processes: 16 },
+  'pg-boss': { library: 'pg-boss', processes: 4 },
+  'pg-boss, tuned': { library: 'pg-boss', processes: 4 },
   'pg-boss, polling': { library: 'pg-boss', processes: 4 },
   'pg-boss, notified': { library: 'pg-boss', processes: 4, isNotified: true },
   'graphile-worker': { library: 'graphile-worker', processes: 4 },
+  'graphile-worker, tuned': { library: 'graphile-worker', processes: 4 },
 } as const satisfies Record<string, SteadySetup>
 export type SteadySystemName = keyof typeof SYSTEMS
+
+export const isTuned = (system: SteadySystemName): boolean => system.endsWith(', tuned')
+
+/** Jobs without keys, which one worker process drains. */
+interface Backlog {
+  readonly jobs: number
+  readonly usual: Tuning
+  /** The settings of the systems that are called tuned. */
+  readonly tuned: Tuning
+}
 
 interface SteadyLoad {
   readonly name: string
   /** The first is compared with the others. */
   readonly systems: readonly SteadySystemName[]
-  /** Without a rate of arrivals, the load is a drain of jobs with keys. */
+  /** Without a rate of arrivals, the load is a drain: of `backlog`, or else of jobs with keys. */
   readonly perSecond?: number
+  readonly backlog?: Backlog
   readonly hasSnapshot?: boolean
   /** Whether the arrivals have keys, of which one job each runs at a time. */
   readonly hasKeys?: boolean
@@ -36,6 +54,8 @@ interface SteadyLoad {
 
 const ALL = ['Dure', 'pg-boss, polling', 'pg-boss, notified', 'graphile-worker'] as const
 const WITH_KEYS = ['Dure', 'pg-boss, polling', 'graphile-worker'] as const
+const WITH_TUNED = ['Dure', 'pg-boss', 'graphile-worker', 'pg-boss, tuned', 'graphile-worker, tuned'] as const
+const SHORT_JOBS = { concurrency: 10, jobMs: 1 }
 
 export const STEADY_LOADS: Readonly<Record<SteadyRow, SteadyLoad>> = {
   arrivals: { name: '20 jobs/s', systems: ALL, perSecond: 20 },
@@ -45,6 +65,20 @@ export const STEADY_LOADS: Readonly<Record<SteadyRow, SteadyLoad>> = {
   'high-rate': { name: '200 jobs/s', systems: ALL, perSecond: 200 },
   'busy-keys': { name: 'drain ten busy keys', systems: WITH_KEYS },
   'adjacent-keys': { name: 'drain keys with adjacent jobs', systems: WITH_KEYS, isAdjacent: true },
+  defaults: {
+    name: 'drain with default settings',
+    systems: WITH_TUNED,
+    backlog: { jobs: 20_000, usual: 'defaults', tuned: 'throughput' },
+  },
+  'short-jobs': {
+    name: 'drain jobs of 1 ms, concurrency 10',
+    systems: WITH_TUNED,
+    backlog: {
+      jobs: 15_000,
+      usual: { ...SHORT_JOBS, isBatched: false },
+      tuned: { ...SHORT_JOBS, isBatched: true },
+    },
+  },
 }
 
 /** The load of most applications: a few jobs a second, and many workers that wait. */
@@ -65,33 +99,40 @@ export async function measureSteadyLoads(
 }
 
 async function measureLoad(load: SteadyLoad, settings: Settings): Promise<SteadyResult[]> {
-  const { name, perSecond } = load
+  const { name, perSecond, backlog } = load
   const lengths = LENGTHS[settings.mode]
   const measureMs = 1_000 * (settings.seconds ?? lengths.seconds)
   const keys = load.hasKeys ? lengths.keys : undefined
-  const drain = (running: SteadySystem): Promise<number> =>
-    load.isAdjacent
-      ? running.drainAdjacentKeys(lengths.keys, measureMs)
-      : running.drainBusyKeys(lengths.keyedJobs, DRAIN_SHARE * measureMs)
-  const measure = async (running: SteadySystem, seed: number) =>
+  const drain = (system: SteadySystemName, running: SteadySystem): Promise<number> => {
+    if (load.isAdjacent) return running.drainAdjacentKeys(lengths.keys, measureMs)
+    if (backlog === undefined) return running.drainBusyKeys(lengths.keyedJobs, DRAIN_SHARE * measureMs)
+    return running.drain(settings.mode === 'quick' ? QUICK_BACKLOG_JOBS : backlog.jobs, {
+      tuning: isTuned(system) ? backlog.tuned : backlog.usual,
+      drainMsMax: BACKLOG_SHARE * measureMs,
+    })
+  }
+  const measure = async (system: SteadySystemName, running: SteadySystem, seed: number) =>
     perSecond === undefined
-      ? { perSecond: await drain(running) }
+      ? { perSecond: await drain(system, running) }
       : running.measure({ perSecond, warmUpMs: lengths.warmUpMs, measureMs, seed, keys })
 
   await using cleanup = new AsyncDisposableStack()
   const sides = []
   for (const system of load.systems) {
-    const running = await SteadySystem.start(SYSTEMS[system], cleanup)
+    const running = await SteadySystem.start(
+      { ...SYSTEMS[system], ...(backlog && { processes: 1 }) },
+      cleanup,
+    )
     if (load.hasSnapshot) await running.holdSnapshot(lengths.snapshotJobs, cleanup)
     // A drain has no warm-up of its own, so its first round is discarded.
-    if (perSecond === undefined) await measure(running, 0)
+    if (perSecond === undefined) await measure(system, running, 0)
     settings.progress(`${name}, ${system}: ready`)
     sides.push({ system, running, rounds: [] as SteadyResult['rounds'][number][] })
   }
   for (let round = 1; round <= (settings.rounds ?? lengths.rounds); round++) {
     // The order alternates, so that a drift in the machine's speed favours no system.
     for (const { system, running, rounds } of round % 2 === 1 ? sides : sides.toReversed()) {
-      const figures = await measure(running, round)
+      const figures = await measure(system, running, round)
       rounds.push(figures)
       const listed = Object.entries(figures).map(([figure, value]) => `${figure} ${formatNumber(value)}`)
       settings.progress(`${name}, round ${round}, ${system}: ${listed.join(', ')}`)

@@ -18,8 +18,11 @@ export interface JobTarget {
 /** The key of a job, if it has one. */
 export const tenantOf = (data: object): string | undefined => Reflect.get(data, 'tenant')
 
-/** What a queue is tuned for, where a library has to choose. With `ordered`, one job of each key runs at a time. */
-export type Tuning = 'throughput' | 'latency' | 'ordered' | FixedTuning
+/**
+ * What a queue is tuned for, where a library has to choose. With `ordered`, one job of each key runs at a time. With
+ * `defaults`, neither the queue nor its worker gets an option.
+ */
+export type Tuning = 'defaults' | 'throughput' | 'latency' | 'ordered' | FixedTuning
 
 /** The jobs that a worker process fetches or runs at once, with the tuning `ordered`. */
 export const ORDERED_BATCH_SIZE = 100
@@ -30,6 +33,8 @@ export interface FixedTuning {
   readonly concurrency: number
   /** How long the handler waits. A library that prefetches jobs does so only if this is undefined. */
   readonly jobMs?: number
+  /** If false, a peer sets only its concurrency. If true, it fetches and completes jobs in batches, even with `jobMs`. */
+  readonly isBatched?: boolean
   /** Dure's option of the same name. */
   readonly keepMs?: number | undefined
   /** Whether one job of each key runs at a time. */

@@ -142,18 +142,19 @@ export class SteadySystem {
   /** Drains a backlog of ten keys of limit 1 for at most `drainMsMax`, and returns the jobs per second. */
   drainBusyKeys(jobs: number, drainMsMax: number): Promise<number> {
     const tuning = { concurrency: KEYED_CONCURRENCY[this.#target.library], isOrdered: true }
-    return this.#drain(jobs, { keys: BUSY_KEYS, tuning, drainMsMax })
+    return this.drain(jobs, { keys: BUSY_KEYS, tuning, drainMsMax })
   }
 
   /** Like `drainBusyKeys`, for a backlog in which the few jobs of each key are adjacent. */
   drainAdjacentKeys(keys: number, drainMsMax: number): Promise<number> {
-    return this.#drain(JOBS_PER_KEY * keys, { keys, adjacentJobs: JOBS_PER_KEY, drainMsMax })
+    return this.drain(JOBS_PER_KEY * keys, { keys, adjacentJobs: JOBS_PER_KEY, drainMsMax })
   }
 
-  async #drain(jobs: number, options: BacklogOptions): Promise<number> {
+  /** Fills a new queue, drains it, and returns the jobs per second. */
+  async drain(jobs: number, options: BacklogOptions): Promise<number> {
     const { library, url } = this.#target
     await using queues = await connectJobQueues(this.#target)
-    const loads = new JobLoads(queues, url, `keys${this.#drainCount++}_`)
+    const loads = new JobLoads(queues, url, `drain${this.#drainCount++}_`)
     const { drainedPerSecond } = await loads.backlog(jobs, this.#workers, options)
     // All its queues share one index, so the rest of this backlog would slow its next round.
     if (library === 'graphile-worker') await execute(url, 'delete from graphile_worker._private_jobs')

@@ -14,3 +14,12 @@ test("each row compares Dure's median with that of the peer that it names", () =
     { peer: 'graphile-worker', dure: 2, other: 2_000, target: { ratio: 1.5 } },
   ])
 })
+
+test('tuned peers have a line of their own', () => {
+  expect(STEADY_PARTS['postgres-defaults'].rows.map(({ load, peer }) => `${load}: ${peer}`)).toEqual([
+    'PostgreSQL: drain with default settings: pg-boss',
+    'PostgreSQL: drain with default settings: graphile-worker',
+    'PostgreSQL: drain with default settings, against tuned peers: pg-boss, tuned',
+    'PostgreSQL: drain with default settings, against tuned peers: graphile-worker, tuned',
+  ])
+})

@@ -1,5 +1,10 @@
 import type { SteadyRow } from '../benchmarks/benchmark.ts'
-import { measureSteadyLoads, STEADY_LOADS, type SteadySystemName } from '../benchmarks/postgres-steady.ts'
+import {
+  isTuned,
+  measureSteadyLoads,
+  STEADY_LOADS,
+  type SteadySystemName,
+} from '../benchmarks/postgres-steady.ts'
 import { median } from '../measurement/median.ts'
 import { STEADY_FIGURES, type SteadyFigure, type SteadyResult, valuesOf } from '../report/steady-results.ts'
 import { definePart, type Part } from './part.ts'
@@ -24,6 +29,14 @@ export const STEADY_PARTS = {
   }),
   'postgres-busy-keys': steadyPart('busy-keys', { perSecond: { 'graphile-worker': { ratio: 1.5 } } }),
   'postgres-adjacent-keys': steadyPart('adjacent-keys', { perSecond: {} }),
+  'postgres-defaults': steadyPart('defaults', { perSecond: { 'graphile-worker': { ratio: 10 } } }),
+  'postgres-short-jobs': steadyPart('short-jobs', {
+    perSecond: {
+      'graphile-worker': { ratio: 2.5 },
+      'pg-boss, tuned': { ratio: 2.5 },
+      'graphile-worker, tuned': { ratio: 1.2 },
+    },
+  }),
 }
 
 /** One row for each figure and each system that the load's first system is compared with. */
@@ -35,8 +48,10 @@ function steadyPart(row: SteadyRow, shown: Shown): Part {
       systems.slice(1).map((peer, index) => {
         const { title, unit } = STEADY_FIGURES[figure]
         const target = shown[figure]![peer]
+        // Tuned peers have a line of their own, because the READMEs show only the best peer of a line.
+        const load = isTuned(peer) ? `${name}, against tuned peers` : name
         return {
-          load: `PostgreSQL: ${name}${figure === 'perSecond' ? '' : `: ${title}`}`,
+          load: `PostgreSQL: ${load}${figure === 'perSecond' ? '' : `: ${title}`}`,
           peer: peer === 'Dure' ? '4 processes' : peer,
           unit,
           ...(target !== undefined && { target }),

@@ -22,6 +22,7 @@ export async function openDureQueues({ library, url, httpAddresses = [] }: JobTa
     addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
     async work(queue, tuning, handler) {
       const run = ({ data }: { readonly data: object }) => handler(data)
+      if (tuning === 'defaults') return dure.queue<object>(queue).work(run)
       if (tuning === 'ordered')
         return dure.queue<object>(queue, ORDERED).work(run, { concurrency: ORDERED_BATCH_SIZE })
       if (typeof tuning === 'string') return queueOf(queue).work(run, { concurrency: CONCURRENCY })

@@ -33,12 +33,14 @@ const SETTINGS = {
 const KEYED_POLL_MS = 10
 
 function settingsFor(tuning: Tuning): object {
+  if (tuning === 'defaults') return {}
   if (tuning === 'ordered')
     return { ...SETTINGS, localQueue: { size: ORDERED_BATCH_SIZE }, pollInterval: KEYED_POLL_MS }
   if (typeof tuning === 'string') return SETTINGS
-  const { concurrency: concurrentJobs, jobMs, isOrdered } = tuning
+  const { concurrency: concurrentJobs, jobMs, isOrdered, isBatched } = tuning
+  if (isBatched) return { ...SETTINGS, concurrentJobs }
   // Without a local queue, each slot fetches one job at a time.
-  if (isOrdered) return { concurrentJobs }
+  if (isOrdered || isBatched === false) return { concurrentJobs }
   // The default pool of 10 connections lets twelve processes fit into one server.
   if (jobMs === undefined) return { ...SETTINGS, concurrentJobs, maxPoolSize: 10, localQueue: { size: 100 } }
   return { concurrentJobs }

@@ -25,6 +25,7 @@ const CONNECTIONS = 25
 /** The shortest interval that pg-boss accepts. */
 const POLLING = { pollingIntervalSeconds: 0.5, notifyPollingIntervalSeconds: 0.5 }
 const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
+  defaults: {},
   // Without the burst option, a worker sleeps for the polling interval after each batch.
   throughput: { ...POLLING, batchSize: 1_000, localConcurrency: 2, burstWhenBatchFull: true },
   latency: POLLING,
@@ -33,7 +34,8 @@ const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
 
 function workOptions(tuning: Tuning): object {
   if (typeof tuning === 'string') return WORK[tuning]
-  const { concurrency, isOrdered, isNotified } = tuning
+  const { concurrency, isOrdered, isNotified, isBatched } = tuning
+  if (isBatched === false) return { localConcurrency: concurrency }
   return {
     // With notifications, pg-boss polls only every 30 seconds by default.
     ...(!isNotified && POLLING),
@@ -43,8 +45,12 @@ function workOptions(tuning: Tuning): object {
   }
 }
 
-const notifies = (tuning: Tuning): boolean =>
-  typeof tuning === 'string' ? tuning === 'latency' : tuning.isNotified === true
+function queueOptions(tuning: Tuning): object {
+  if (typeof tuning === 'string' ? tuning === 'defaults' : tuning.isBatched === false) return {}
+  // PostgreSQL serializes commits that notify, so notifications are on only where they help.
+  const notify = typeof tuning === 'string' ? tuning === 'latency' : tuning.isNotified === true
+  return { partition: true, notify }
+}
 
 function groupOf(data: object): object {
   const id = tenantOf(data)
@@ -67,8 +73,7 @@ export const inTransaction = (client: pg.Client): object => ({
 export async function connectPgBoss(url: string): Promise<JobQueues> {
   const boss = await startPgBoss({ connectionString: url, max: CONNECTIONS, useListenNotify: true })
   return {
-    // PostgreSQL serializes commits that notify, so notifications are on only where they help.
-    create: (queue, tuning) => boss.createQueue(queue, { partition: true, notify: notifies(tuning) }),
+    create: (queue, tuning) => boss.createQueue(queue, queueOptions(tuning)),
     add: (queue, data) => boss.send(queue, data, groupOf(data)),
     addMany: (queue, all) =>
       boss.insert(
