@@ -3,7 +3,8 @@ import { text } from '../../foundation/bytes.ts'
 // The format of a page: one row with the outcomes of several jobs. The queue and PostgreSQL's SQL both use it.
 //
 // name:  the bucket, `PAGE_MARK`, the inverted bound of the last id, and the bound of the first id
-// value: for each job, a line with its id, a space, and the value that its own row would have
+// value: for each job, a line with its id, a space, and the value that its own row would have.
+//        After a purge, a last line has the time at which the page expires.
 
 /** The digits of a generated job id, in ascending order. */
 export const ID_DIGITS = '0123456789abcdefghijklmnopqrstuvwxyz'
@@ -55,10 +56,13 @@ export const firstIdOf = (name: string): string => name.slice(0, BUCKET_LENGTH) 
 export const idsEndOf = (name: string): string =>
   name.slice(0, BUCKET_LENGTH) + invert(name.slice(-2 * BOUND_LENGTH, -BOUND_LENGTH)) + PAGE_MARK
 
-export const pageText = (outcomes: readonly PagedOutcome[]): string =>
-  outcomes.map(({ id, json }) => `${id} ${json}`).join('\n')
+export const pageText = (outcomes: readonly PagedOutcome[], expiresAtMs?: number): string =>
+  outcomes.map(({ id, json }) => `${id} ${json}`).join('\n') +
+  (expiresAtMs === undefined ? '' : `\n${expiresAtMs}`)
 
-/** Lines that Dure has not written are left out. */
+export const expiryOfPage = (value: Uint8Array): number =>
+  Number(/\n(\d+)$/.exec(text(value))?.[1] ?? Number.POSITIVE_INFINITY)
+
 export const decodePage = (value: Uint8Array): PagedOutcome[] =>
   text(value)
     .split('\n')

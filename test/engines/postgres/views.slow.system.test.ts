@@ -7,6 +7,7 @@ import { migrationSql } from '../../../src/engines/postgres/migrate.ts'
 import { type Dure, open, type Queue } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { concatBytes, text, utf8 } from '../../../src/foundation/bytes.ts'
+import { PAGE_MARK } from '../../../src/ports/key-value/outcome-page.ts'
 import { createOldSchema } from '../../support/releases/old-schemas.ts'
 import { ask } from '../../support/servers/ask.ts'
 import { migrateSchema } from '../../support/servers/migrate-schema.ts'
@@ -158,6 +159,26 @@ describe.runIf(requirePostgres())('the SQL views', { timeout: 60_000 }, () => {
         Array.fromAsync(dure.store.range(partRange(queue.name, 'run')), ({ value }) => text(value))
       await expect.poll(claims, PATIENT).toEqual([expect.stringContaining('isRecovering')])
       await expectJobs(queue, { [first.id]: 'done', [second.id]: 'waiting' })
+    })
+
+    test('jobs that are cleared or succeed together, and an id of one as an idempotency key', async () => {
+      const queue = queueOf('paged')
+      const addAll = (state: string) =>
+        queue
+          .addMany([1, 2, 3, 4, 5, 6], { key, name: AWKWARD })
+          .then((jobs) => jobs.map(({ id }) => [id, state] as const))
+      const cleared = await addAll('cancelled')
+      await queue.clear()
+      const done = await addAll('done')
+      const worker = await queue.work(({ data }) => `${data} ${AWKWARD}`, { concurrency: 6 })
+      const states = Object.fromEntries([...cleared, ...done])
+      await expectJobs(queue, states)
+      await worker.close()
+      const [id] = done[0]!
+      await queue.add(7, { key, idempotencyKey: id })
+      await expectJobs(queue, { ...states, [id]: 'waiting' })
+      await queue.get(id).cancel()
+      await expectJobs(queue, { ...states, [id]: 'cancelled' })
     })
 
     test('an idempotency key that is in use again shows its new job', async () => {
@@ -480,6 +501,7 @@ async function expectOddRows(
   for (const [at, value] of values.entries()) {
     for (const kind of ['job', 'run', 'dead', 'end'] as const)
       await put(rowKey('odd', kind, `${kind}${at}`), value)
+    await put(rowKey('odd', 'end', `0abcdef${PAGE_MARK}${at}`), value)
     await put(sagaKey('odd', 'run', `${at}`), value)
     await put(sagaKey('odd', 'log', `${at}`, ''), value)
     await put(sagaKey('odd', 'end', `${at}`), value)

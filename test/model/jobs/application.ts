@@ -53,6 +53,7 @@ class JobsApplication implements Application<Operation> {
   readonly #queue: Queue<number, string>
   readonly #workers = new Map<Process, QueueWorker>()
   readonly #checkFurther: ((history: History) => void) | undefined
+  readonly #checkedPages = new Set<number>()
   #open: Observation['open'] = new Map()
   #claimed: readonly Job[] = []
   #isPaused = false
@@ -163,6 +164,7 @@ class JobsApplication implements Application<Operation> {
   async observe(hasStoreChanged: boolean): Promise<void> {
     const history = this.#history
     if (hasStoreChanged) {
+      await checkPagedJobs(this.#world, this.#queue, this.#checkedPages)
       const listed = await this.#listWithoutRecords()
       history.listings.push({ atMs: Date.now(), listed, counts: await this.#queue.count() })
       const open = listed.filter(({ state }) => !hasEnded(state))
@@ -266,7 +268,6 @@ class JobsApplication implements Application<Operation> {
   }
 
   async cleanUp(): Promise<void> {
-    await checkPagedJobs(this.#world, this.#queue)
     if (this.#history.setup.queue.history) await this.#checkRecords()
     const before = await Array.fromAsync(this.#queue.list())
     const others = before.filter(({ key }) => key !== 'a')

@@ -65,7 +65,8 @@ export function outcomePageSuite(clients: () => readonly [Dure, Dure]): void {
     expect((await Array.fromAsync(queue.list())).map((job) => job.key)).toEqual(numbers(12).map(() => key(3)))
     for (const { value, ttlMs } of await outcomeRows(dure, 'paged-keys')) {
       expect(text(value)).not.toMatch(/page-owner-[012]/)
-      expect(ttlMs).toBeLessThan(700_000)
+      // etcd rounds up by a sixteenth, but not once for each purge.
+      expect(ttlMs).toBeLessThan(740_000)
     }
   })
 }
