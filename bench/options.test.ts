@@ -49,7 +49,7 @@ test('the summary begins with the steady loads', () => {
 
 test('--rows selects the loads of postgres-steady', () => {
   const read = (...args: string[]) => readOptions(['postgres-steady', ...args], ['postgres-steady']).settings
-  expect(read().steadyRows).toHaveLength(7)
+  expect(read().steadyRows).toHaveLength(9)
   expect(read('--rows', 'snapshot,busy-keys').steadyRows).toEqual(['snapshot', 'busy-keys'])
   expect(() => read('--rows', 'keys')).toThrow("--rows 'keys' is not known; it can be arrivals")
 })
