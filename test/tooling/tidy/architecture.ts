@@ -86,6 +86,7 @@ export const folders: readonly Folder[] = [
       'src/blocks/queue/*.ts',
       'src/blocks/queue/keys',
       'src/blocks/queue/dead-letter',
+      'src/blocks/queue/pages',
     ],
   },
   {
