@@ -3,6 +3,7 @@ import * as fc from 'fast-check'
 import { type Failure, Violation } from '../support/guarantee.ts'
 import { type Environment, virtualEnvironment } from '../support/virtual-environment.ts'
 import { attempts } from './attempts/application.ts'
+import { backlogs } from './backlogs/application.ts'
 import { blobs } from './blobs/application.ts'
 import { cache } from './cache/application.ts'
 import { computing } from './computing/application.ts'
@@ -80,6 +81,7 @@ const SOLOS: readonly Record<string, Feature>[] = [
   { jobs: { ...jobs, setup: laterAddsSetup, operation: laterAddsOperation } },
   { sagaEndings },
   { jobs: { ...jobs, setup: burstsSetup, operation: burstsOperation } },
+  { backlogs },
 ]
 const MILLION = 1_000_000
 

@@ -7,15 +7,17 @@ import { ProcessCluster } from '../../../src/proof/clusters/processes/process-cl
 import { testSeeds } from '../../../src/proof/simulation/scenarios/testing/test-seeds.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
+import { realBacklogs } from '../backlogs/real-scenarios.ts'
 import { realEnvironment } from '../harness/real-environment.ts'
 import { keysOfJobs, keysOfSagas } from '../key-controls/real-scenarios.ts'
 import { runSeed } from '../run-seed.ts'
 
 const PATIENT = { timeout: 240_000 }
 const seeds = testSeeds(process.env.DURE_SEED, [1])
-const SCENARIOS = { jobs: keysOfJobs, sagas: keysOfSagas }
-const cases = seeds.flatMap((seed) => (['jobs', 'sagas'] as const).map((name) => ({ name, seed })))
-const TITLE = 'the guarantees of the keys of $name hold with seed $seed'
+const SCENARIOS = { keys_of_jobs: keysOfJobs, keys_of_sagas: keysOfSagas, backlogs: realBacklogs }
+const names = Object.keys(SCENARIOS) as (keyof typeof SCENARIOS)[]
+const cases = seeds.flatMap((seed) => names.map((name) => ({ name, seed })))
+const TITLE = 'the guarantees of $name hold with seed $seed'
 
 async function check(
   { name, seed }: (typeof cases)[number],
@@ -46,7 +48,7 @@ describe.runIf(requireEtcd()).concurrent('on etcd', PATIENT, () => {
   )
 })
 
-// The queue and the saga have different names, so the two scenarios of a seed can share a cluster.
+// The queues and the saga have different names, so the scenarios of a seed can share a cluster.
 describe.concurrent.for(seeds)('on a cluster, with seed %i', PATIENT, (seed) => {
   let cluster: ProcessCluster
   beforeAll(async () => {
