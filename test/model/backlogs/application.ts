@@ -12,7 +12,9 @@ import { guarantees, timedGuarantees } from './guarantees.ts'
 import type { BacklogJob, History, Start } from './history.ts'
 
 const QUEUE = 'backlog'
-const BURSTS_MAX = 6
+/** Bounds the cost of a scenario. */
+const BURSTS_MAX = 3
+const TAIL_JOBS = 70
 /** The jobs that an incident concerns are this far behind the middle one. */
 const BEHIND = 12
 const LARGE_JOBS = 12
@@ -56,19 +58,28 @@ class BacklogsApplication implements Application<Operation> {
     const { work } = this.#history.setup
     const worker: Worker = { process, concurrency: work.concurrency ?? 1, runningCount: 0 }
     this.#workers[index] = worker
-    worker.handle = await process.dure.queue<Data>(QUEUE).work((job) => this.#handle(worker, index, job), work)
+    worker.handle = await process.dure
+      .queue<Data>(QUEUE)
+      .work((job) => this.#handle(worker, index, job), work)
   }
 
   async apply(burst: Operation): Promise<void> {
     if (this.#burstCount++ >= BURSTS_MAX) return
     const middle = LEAD_JOBS * this.#workers.length
     const jobs: BacklogJob[] = []
-    for (let at = 0; at < 2 * middle; at++)
-      jobs.push(this.#newJob(burst.durationMs, this.#planOf(burst, at - middle, () => jobs[middle + BEHIND]!)))
+    for (let at = 0; at < middle + TAIL_JOBS * this.#workers.length; at++)
+      jobs.push(
+        this.#newJob(
+          burst.durationMs,
+          this.#planOf(burst, at - middle, () => jobs[middle + BEHIND]!),
+        ),
+      )
     const special = jobs.findIndex((job) => job.special !== undefined)
     // The workers start only when all jobs are there.
     if (!this.#isPaused) await this.#queue.pause()
-    for (const some of special === -1 ? [jobs] : [jobs.slice(0, special), [jobs[special]!], jobs.slice(special + 1)])
+    for (const some of special === -1
+      ? [jobs]
+      : [jobs.slice(0, special), [jobs[special]!], jobs.slice(special + 1)])
       await this.#add(some)
     if (!this.#isPaused) await this.#queue.resume()
     await this.#sleep(burst.waitMs)
@@ -95,12 +106,16 @@ class BacklogsApplication implements Application<Operation> {
   async #spawnOperator(): Promise<Process> {
     const operator = await this.#world.spawn('operator')
     void this.#recordClaims(operator, await operator.dure.store.cursor()).catch((error: unknown) => {
-      if (!this.#ended.signal.aborted && operator.state !== 'gone') this.#world.log(`the watch fails: ${error}`)
+      if (!this.#ended.signal.aborted && operator.state !== 'gone')
+        this.#world.log(`the watch fails: ${error}`)
     })
     return operator
   }
 
-  async #recordClaims({ dure }: Process, from: Awaited<ReturnType<Process['dure']['store']['cursor']>>): Promise<void> {
+  async #recordClaims(
+    { dure }: Process,
+    from: Awaited<ReturnType<Process['dure']['store']['cursor']>>,
+  ): Promise<void> {
     const { claims } = this.#history
     const { signal } = this.#ended
     for await (const change of dure.store.watch(partRange(QUEUE, 'run'), { from, signal })) {
@@ -111,7 +126,13 @@ class BacklogsApplication implements Application<Operation> {
       if (change.kind !== 'put') continue
       const { holder } = withoutLabel(change)
       const { session } = holder
-      own.push({ token: change.version, isAhead: isClaimedAhead(holder), session, atMs: Date.now(), endMs: Infinity })
+      own.push({
+        token: change.version,
+        isAhead: isClaimedAhead(holder),
+        session,
+        atMs: Date.now(),
+        endMs: Infinity,
+      })
     }
   }
 
@@ -122,11 +143,13 @@ class BacklogsApplication implements Application<Operation> {
       return {
         onStart: (index) => {
           this.#stallsUntilMs = Date.now() + stallMs
-          const crashes = incident.kind === 'crash' || ('crashes' in incident && incident.crashes === 'before')
+          const crashes =
+            incident.kind === 'crash' || ('crashes' in incident && incident.crashes === 'before')
           return crashes ? crash(index) : this.#cause(incident, index, behind())
         },
       }
-    if (incident.kind === 'large jobs' && offset > 0 && offset <= LARGE_JOBS) return { sizeBytes: LARGE_BYTES }
+    if (incident.kind === 'large jobs' && offset > 0 && offset <= LARGE_JOBS)
+      return { sizeBytes: LARGE_BYTES }
     if (offset !== BEHIND) return {}
     if (incident.kind !== 'special job') return { isKiller: incident.kind === 'job kills its workers' }
     return { special: incident.special, onStart: incident.crashes === 'during' ? crash : undefined }
@@ -153,7 +176,9 @@ class BacklogsApplication implements Application<Operation> {
         return worker.handle?.setConcurrency(incident.concurrency)
       case 'restart worker':
         // A crash leaves this call pending.
-        void worker.handle?.close().then(() => (worker.process.state === 'up' ? this.start(worker.process) : undefined))
+        void worker.handle
+          ?.close()
+          .then(() => (worker.process.state === 'up' ? this.start(worker.process) : undefined))
         return
       default:
         return
@@ -199,7 +224,15 @@ class BacklogsApplication implements Application<Operation> {
     const { process, concurrency } = worker
     if (process.state === 'gone') return never()
     const job = this.#history.jobs[data[0]]!
-    const start: Start = { job, token, attempt, atMs: Date.now(), runningCount: ++worker.runningCount, concurrency }
+    const start: Start = {
+      job,
+      token,
+      attempt,
+      atMs: Date.now(),
+      isCalm: this.#world.crashes.length === 0 && this.#world.skewMs === 0,
+      runningCount: ++worker.runningCount,
+      concurrency,
+    }
     this.#history.starts.push(start)
     job.starts.push(start)
     if (job.onStart || job.isKiller) this.#world.log(`job ${job.number} starts on ${process.name}`)

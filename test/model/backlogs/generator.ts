@@ -2,8 +2,8 @@ import * as fc from 'fast-check'
 import type { JobOptions } from '../../../src/blocks/queue/job-options.ts'
 import { DAY_MS, type Drawn, options, record, variant } from '../harness/draw.ts'
 
-/** A burst has this many jobs for each worker before its incident, so that they all claim ahead, and as many after it. */
-export const LEAD_JOBS = 120
+/** A burst has this many jobs for each worker before its incident, so that they all claim ahead. */
+export const LEAD_JOBS = 100
 
 export const setup = record({
   work: fc

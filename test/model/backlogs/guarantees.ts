@@ -9,19 +9,17 @@ const HELD_BYTES_MAX = 3_000_000
 export const guarantees = defineGuarantees<History>('backlogs', {
   /** Without this, a store's scenarios could meet all other guarantees by making no such claim. */
   *'a backlog of short jobs is claimed ahead'(history) {
-    const { setup, starts, world } = history
-    if (setup.work.attempts === 1 || starts.length === 0 || world.skewMs > 0) return
-    if (hasFault(history, 0, starts[LEAD_JOBS - 1]!.atMs)) return
+    const { setup, starts } = history
+    if (setup.work.attempts === 1 || !starts[LEAD_JOBS - 1]?.isCalm) return
     yield APPLIED
     if (!starts.some((start) => isStartedAhead(history, start))) yield `none of ${starts.length} starts`
   },
 
-  *'a job that was claimed ahead runs once'(history) {
+  *'a job that was claimed ahead runs once, unless a worker crashes'(history) {
     for (const job of history.jobs) {
       if (!job.starts.some((start) => isStartedAhead(history, start))) continue
       yield APPLIED
-      const isRepeated = job.starts.length > 1 && history.world.crashes.length === 0
-      if (isRepeated) yield `job ${job.number} ran ${job.starts.length} times`
+      if (job.starts[1]?.isCalm) yield `job ${job.number} ran ${job.starts.length} times`
     }
   },
 
@@ -49,7 +47,8 @@ export const guarantees = defineGuarantees<History>('backlogs', {
   *'a job with one attempt, an expiry or a key for duplicates never starts ahead'(history) {
     for (const job of history.jobs.filter(({ special }) => special !== undefined)) {
       if (claimsOf(history, job).some(({ isAhead }) => isAhead)) yield APPLIED
-      if (job.starts.some((start) => isStartedAhead(history, start))) yield `job ${job.number}: ${job.special}`
+      if (job.starts.some((start) => isStartedAhead(history, start)))
+        yield `job ${job.number}: ${job.special}`
     }
   },
 
@@ -57,7 +56,10 @@ export const guarantees = defineGuarantees<History>('backlogs', {
     for (const { number, starts, state } of history.jobs.filter(({ isKiller }) => isKiller)) {
       const uncounted = starts.some((start) => isStartedAhead(history, start)) ? 1 : 0
       if (uncounted > 0) yield APPLIED
-      if (state?.state !== 'failed' || starts.length > (history.setup.work.attempts ?? CRASHES_MAX) + uncounted)
+      if (
+        state?.state !== 'failed' ||
+        starts.length > (history.setup.work.attempts ?? CRASHES_MAX) + uncounted
+      )
         yield `job ${number} is ${state?.state} after ${starts.length} runs`
     }
   },
@@ -65,15 +67,16 @@ export const guarantees = defineGuarantees<History>('backlogs', {
   *'jobs that were claimed ahead obey the concurrency'(history) {
     for (const start of history.starts.filter((each) => isStartedAhead(history, each))) {
       yield APPLIED
-      if (start.runningCount > start.concurrency) yield `${start.runningCount} ran with job ${start.job.number}`
+      if (start.runningCount > start.concurrency)
+        yield `${start.runningCount} ran with job ${start.job.number}`
     }
   },
 
   *'one worker starts a backlog in order'({ world, starts }) {
-    if (world.workers.length > 1 || world.crashes.length > 0 || world.skewMs > 0) return
+    if (world.workers.length > 1) return
     // A debounced job waits for its start to be stored, and a job behind it may use another slot.
     const numbers = starts
-      .filter(({ job }) => job.urgentSinceMs === undefined && job.special === undefined)
+      .filter(({ job, isCalm }) => isCalm && job.urgentSinceMs === undefined && job.special === undefined)
       .map(({ job }) => job.number)
     for (const [at, number] of numbers.entries()) {
       yield APPLIED
@@ -110,7 +113,8 @@ export const timedGuarantees = defineGuarantees<History>('backlogs', {
         (start) =>
           start.job.urgentSinceMs === undefined && start.atMs > sinceMs + PROMPT_MS && start.atMs < startMs,
       )
-      if (early) yield `job ${early.job.number} started ${early.atMs - sinceMs} ms after job ${job.number} was added`
+      if (early)
+        yield `job ${early.job.number} started ${early.atMs - sinceMs} ms after job ${job.number} was added`
     }
   },
 
@@ -134,7 +138,9 @@ export const timedGuarantees = defineGuarantees<History>('backlogs', {
       )
     for (const { session, atMs } of held) {
       yield APPLIED
-      const together = held.filter((each) => each.session === session && each.atMs <= atMs && atMs < each.untilMs)
+      const together = held.filter(
+        (each) => each.session === session && each.atMs <= atMs && atMs < each.untilMs,
+      )
       const sizeBytes = together.reduce((sum, each) => sum + each.sizeBytes, 0)
       if (sizeBytes > HELD_BYTES_MAX) yield `${sizeBytes} bytes`
     }

@@ -16,6 +16,8 @@ export interface Start {
   readonly token: number
   readonly attempt: number
   readonly atMs: number
+  /** Whether no worker had crashed yet, and all clocks agreed. */
+  readonly isCalm: boolean
   /** The handlers of its process, itself included, and how many were allowed. */
   readonly runningCount: number
   readonly concurrency: number

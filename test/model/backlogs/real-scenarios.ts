@@ -16,6 +16,6 @@ export const realBacklogs = {
     workers: fc.integer({ min: 1, max: 2 }),
     around: fc.constant(undefined),
     setups: record({ backlogs: setup.filter(({ work }) => work.attempts !== 1) }),
-    operations: fc.array(brief, { minLength: 6, maxLength: 6 }),
+    operations: fc.array(brief, { minLength: 3, maxLength: 3 }),
   }),
 }
