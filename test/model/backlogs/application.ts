@@ -121,9 +121,13 @@ class BacklogsApplication implements Application<Operation> {
     for await (const change of dure.store.watch(partRange(QUEUE, 'run'), { from, signal })) {
       if (change.kind !== 'put' && change.kind !== 'delete') continue
       const own = claims.getOrInsert(positionOf(change.key)!.id, [])
-      const last = own.at(-1)
-      if (last !== undefined) last.endMs = Math.min(last.endMs, Date.now())
-      if (change.kind !== 'put') continue
+      const open = own.find(({ endMs }) => endMs === Infinity)
+      if (change.kind === 'delete') {
+        if (open !== undefined) open.endMs = Date.now()
+        continue
+      }
+      // A recovered job gets a new token before it starts, which is no further claim.
+      if (open !== undefined) own.pop()
       const { holder } = withoutLabel(change)
       const { session } = holder
       own.push({

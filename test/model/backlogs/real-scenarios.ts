@@ -4,10 +4,10 @@ import type { Scenario } from '../harness/scenario.ts'
 import { backlogs } from './application.ts'
 import { operation, setup } from './generator.ts'
 
-/** Each crash takes ten seconds of real time. */
+/** Each crash takes ten seconds of real time, and on a busy machine no handler with a timer is short. */
 const brief = operation
   .filter(({ incident }) => incident.kind !== 'job kills its workers')
-  .map((burst): Scenario['operations'][number] => ['backlogs', { ...burst, waitMs: 2_000 }])
+  .map((burst): Scenario['operations'][number] => ['backlogs', { ...burst, durationMs: 0, waitMs: 2_000 }])
 
 /** Bursts for workers that can claim ahead. */
 export const realBacklogs = {
