@@ -32,6 +32,7 @@ const RARE_SEEDS = [
   15000053, // A scheduled run blocks the only process, and batches resume together.
   15000136, // A saga loses a step to a block, and then to a crash.
   16000096, // The repetition of an aborted step books more items, and is then refused.
+  22000055, // After an outage, a worker claims again before it can store outcomes.
 ]
 
 /** The seeds for a value of `DURE_SEED`. If they include the default range, they are complete: every guarantee must apply. */

@@ -30,6 +30,8 @@ interface Worker {
   readonly process: Process
   handle?: Awaited<ReturnType<Queue<Data>['work']>>
   concurrency: number
+  /** The previous concurrency, for the jobs that had their slot when it changed. */
+  before?: { readonly concurrency: number; readonly untilMs: number }
   runningCount: number
 }
 
@@ -176,6 +178,10 @@ class BacklogsApplication implements Application<Operation> {
         return
       }
       case 'set concurrency':
+        worker.before = {
+          concurrency: worker.concurrency,
+          untilMs: Date.now() + (this.#world.environment.isVirtual ? 0 : 2_000),
+        }
         worker.concurrency = incident.concurrency
         return worker.handle?.setConcurrency(incident.concurrency)
       case 'restart worker':
@@ -225,7 +231,11 @@ class BacklogsApplication implements Application<Operation> {
   }
 
   async #handle(worker: Worker, index: number, { data, token, attempt }: Job<Data>): Promise<void> {
-    const { process, concurrency } = worker
+    const { process, before } = worker
+    const concurrency = Math.max(
+      worker.concurrency,
+      before && Date.now() <= before.untilMs ? before.concurrency : 0,
+    )
     if (process.state === 'gone') return never()
     const job = this.#history.jobs[data[0]]!
     const start: Start = {
