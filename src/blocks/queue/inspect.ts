@@ -13,8 +13,8 @@ import {
   type RecentAttempts,
   readAttempts,
 } from './activity/read-attempts.ts'
-import { findJob } from './find-job.ts'
 import { awaitResult } from './handle/await-result.ts'
+import { findReportedJob } from './handle/find-reported-job.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { isResultPending, type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
@@ -155,7 +155,7 @@ export async function readJob(
   options?: CallOptions,
 ): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
   const id = storedKey(givenId)
-  const rows = await findJob(context, queue, id, options)
+  const rows = await findReportedJob({ context, queue }, id, options)
   const state = await stateOf(readerOf(context, queue), id, rows, options)
   // A client that saw `done` would stop polling, and take the missing result for the handler's.
   if (state && (await isResultPending(readerOf(context, queue), id, rows, options)))

@@ -3,6 +3,7 @@ import { offerRevocationsOf } from '../../ports/key-value/job-offers.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { combineInCallOrder } from '../core/call-order.ts'
 import { type QueueRef, queuePrefix, rowKey } from './job-rows.ts'
+import { giveBackLocalJobs } from './local-workers.ts'
 
 /** Pauses or resumes a queue. Of the concurrent calls of one process, the last one wins. */
 export function setPaused(
@@ -20,6 +21,7 @@ export function setPaused(
     const options = { ...rest, ...left }
     const isPausing = calls.at(-1)!.request
     await (isPausing ? store.put(key, utf8('{}'), options) : store.delete(key, options))
+    if (isPausing) giveBackLocalJobs({ context, queue })
     // With `tx`, this would wait for the caller's own transaction.
     if (isPausing && kind !== undefined)
       await offerRevocationsOf(store).revokeOffer?.(queuePrefix(queue), left)

@@ -211,11 +211,69 @@ test('setConcurrency applies to the jobs that were claimed ahead', () =>
     await fill()
     const { worker } = await workToMiddle()
     worker.setConcurrency(3)
-    await processes.sleep(0)
+    // The jobs go back and are claimed again, which takes several turns of the event loop.
+    for (let turn = 0; turn < 10 && order().length === MIDDLE + 1; turn++) await processes.sleep(0)
     expect(order().slice(MIDDLE)).toEqual(numbers(3, MIDDLE))
     worker.setConcurrency(1)
     await processes.sleep(MINUTE)
     expect(order()).toHaveLength(MIDDLE + 3)
+  }))
+
+test('after setConcurrency, every job whose handler runs is reported as running', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, work } = setUp(processes)
+    await fill()
+    const { worker } = await work(({ data }) => {
+      if (data === MIDDLE) worker.setConcurrency(8)
+      return data >= MIDDLE && processes.sleep(MINUTE)
+    })
+    await processes.sleep(2_000)
+    expect(await queue.count()).toMatchObject({ running: 8 })
+    expect(await Array.fromAsync(queue.list({ state: 'running' }))).toHaveLength(8)
+  }))
+
+test('no job starts after a handler has paused its own queue', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, work, order } = setUp(processes)
+    await fill()
+    const { dure } = await work(async ({ data }) => {
+      if (data === MIDDLE) await dure.queue('jobs').pause()
+    })
+    await processes.sleep(MINUTE)
+    expect(order().at(-1)).toBe(MIDDLE)
+    await queue.resume()
+    await processes.sleep(MINUTE)
+    expect(order()).toEqual(numbers(COUNT))
+  }))
+
+test("a waiting job that its worker's client cancels never starts, and uses no attempt", () =>
+  inVirtualTime(async (processes) => {
+    const { fill, workToMiddle, order } = setUp(processes)
+    const { id } = (await fill())[MIDDLE + 2]!
+    const { dure, resume } = await workToMiddle()
+    const job = dure.queue('jobs').get(id)
+    expect(await job.cancel()).toBe(true)
+    resume()
+    await processes.sleep(MINUTE)
+    expect(order()).toEqual(numbers(COUNT).toSpliced(MIDDLE + 2, 1))
+    expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  }))
+
+test('state and watch report a job that waits ahead as waiting, and a slow one as running', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, workToMiddle } = setUp(processes)
+    const jobs = await fill()
+    const [slow, waiting] = [queue.get(jobs[MIDDLE]!.id), queue.get(jobs[MIDDLE + 2]!.id)]
+    const seen: string[][] = [[], []]
+    const watches = [slow, waiting].map(async (job, at) => {
+      for await (const { state, runs } of job.watch()) seen[at]!.push(`${state} ${runs}`)
+    })
+    const { resume } = await workToMiddle()
+    expect(await waiting.state()).toMatchObject({ state: 'waiting', attempts: 0, runs: 0 })
+    await processes.sleep(200)
+    expect(seen).toEqual([['waiting 0', 'running 1'], ['waiting 0']])
+    resume()
+    await Promise.all(watches)
   }))
 
 test('the data of the jobs that wait ahead is bounded', () =>

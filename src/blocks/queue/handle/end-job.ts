@@ -36,13 +36,18 @@ export interface Ending {
   readonly isRunning: boolean
 }
 
+interface Cancelled extends Pick<JobRows, 'live'>, Partial<Omit<JobRows, 'live'>> {
+  /** Whether the job was claimed ahead, and its worker is known not to start it. */
+  readonly isGivenBack?: boolean
+}
+
 /**
  * Builds the commit that cancels a job that has not ended. For a running job it deletes the `run` row, so that the
  * handler's later writes under its claim are rejected.
  */
 export async function cancellationOf(
   ref: QueueRef,
-  { live, checkpoint }: Pick<JobRows, 'live'> & Partial<JobRows>,
+  { live, checkpoint, isGivenBack }: Cancelled,
   reason: string,
   options?: CallOptions,
 ): Promise<Ending> {
@@ -52,10 +57,11 @@ export async function cancellationOf(
   const debounced = stored.debounce && (await readDebounced(context, queue, stored, options))
   const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
   // A claimed job that still waits for its turn or its quota has not started this attempt.
-  if (session !== undefined && job.isRecovering) job.begun--
+  const isWaiting = job.isRecovering || isGivenBack
+  if (session !== undefined && isWaiting) job.begun--
   const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
   const lease = isClaimed ? (await context.store.get(utf8(session), options)).value : undefined
-  if (lease !== undefined && !job.isRecovering) job.startedAt = startOfAttempt(live!, lease)
+  if (lease !== undefined && !isWaiting) job.startedAt = startOfAttempt(live!, lease)
   const hasExpired = isExpired(job, runtime.clock.wallMs())
   // The handler may store progress between our read and this cancellation, so the progress row is deleted even if the
   // read did not find it.
@@ -87,6 +93,6 @@ export async function cancellationOf(
     // After an attempt, a remote worker may ask for the job's own row, and a purge may have saved keys to delete.
     operations: runsOf(job) === 0 ? allowPage(queue, job, distinct) : distinct,
     isExpired: hasExpired,
-    isRunning: lease !== undefined && !job.isRecovering,
+    isRunning: lease !== undefined && !isWaiting,
   }
 }
