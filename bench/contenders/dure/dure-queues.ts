@@ -4,7 +4,7 @@ import { postgres } from '../../../src/engines/postgres/postgres.ts'
 import { type JobQueues, type JobTarget, ORDERED_BATCH_SIZE, tenantOf } from '../job-queues.ts'
 import { startHttpWorker } from './http-worker.ts'
 
-/** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
+/** This corresponds to the local queue of graphile-worker. */
 const CONCURRENCY = 500
 const ORDERED = { key: tenantOf, perKey: { concurrency: 1 } }
 
