@@ -50,7 +50,7 @@ class Accounts implements Application<Operation> {
   constructor(world: World, drawn: Setup) {
     this.#world = world
     this.#setup = drawn
-    this.#plain = world.observer.keyspace('accounts')
+    this.#plain = world.observer.keyspace('accounts', { allowDuplicates: ['email'] })
     for (const [at, release] of (['original', 'changed', 'faulty'] as const).entries())
       this.#clients.set(release, this.#open(pick(world.producers, at)!, release))
   }
