@@ -85,7 +85,7 @@ test('the read repair program prints what its lab shows', { timeout: 60_000 }, a
 
 test('the Compose file gives each of five nodes valid options', async () => {
   const compose = await readPage('deploy/compose.yaml')
-  const [, shared] = /dure\.js node\n(.*?)\$\{/s.exec(compose)!
+  const [, shared] = /dure\.js node\n(.*?--initialize)/s.exec(compose)!
   const nodeIds = [...compose.matchAll(/^ +command: (.+)$/gm)].map(
     ([, own]) => parseNodeArguments(`${shared} ${own}`.trim().split(/\s+/)).nodeId,
   )
