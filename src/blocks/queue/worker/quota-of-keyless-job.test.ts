@@ -8,5 +8,5 @@ test('a job that gets its key from the worker pays its cost once', async () => {
   const queue = dure.queue<string>('mails', { key: (tenant) => tenant, perKey: { concurrency: 1 } })
   await queue.work(() => {}, { limiter })
   await dure.advance(60_000)
-  expect(await job.state()).toMatchObject({ state: 'done', key: 'acme', attempts: 1 })
+  expect(await queue.get(job.id).state()).toMatchObject({ state: 'done', key: 'acme', attempts: 1 })
 })
