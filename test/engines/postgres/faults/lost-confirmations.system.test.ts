@@ -221,7 +221,8 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
           tx.put(credits, name, ((await tx.get(credits, name)).value ?? 0) + 1)
           tx.confirm(work, result === undefined ? {} : { result })
         }),
-      count: async (name: string) => (await web.keyspace('credits').get(name)).value ?? 0,
+      count: async (name: string) =>
+        (await web.keyspace('credits').get(name, { timeoutMs: PATIENCE_MS })).value ?? 0,
     },
     sql: {
       async apply(dure: Dure, name: string, work: Claim, result?: number) {
