@@ -1,5 +1,6 @@
 // Adds to pg's handshake what libpq has and pg lacks. It uses parts of pg's `Connection` that are the same in all of version 8.
 
+import type { Socket } from 'node:net'
 import type { Client } from 'pg'
 import { codeOf, messageOf } from '../../foundation/error-details.ts'
 
@@ -21,6 +22,14 @@ export function continueIfNoTls(client: Client): void {
     // pg answers this event with the startup message.
     connection.emit('sslconnect')
   })
+}
+
+/** Fails the connection unless the server sends something in time. Call it right after `connect`. */
+export function limitSilence(client: Client, limitMs: number): Disposable {
+  const socket = client.connection?.stream as Socket | undefined
+  const check = (): unknown => socket?.bytesRead === 0 && socket.destroy(new Error('timeout expired'))
+  // Timers run before reads, so a busy process first reads what has arrived.
+  return setTimeout(() => setImmediate(check), limitMs).unref()
 }
 
 /**

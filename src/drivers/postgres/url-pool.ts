@@ -6,6 +6,7 @@ import {
   continueIfNoTls,
   explainCertificateError,
   isTlsUnusable,
+  limitSilence,
   requireChannelBinding,
 } from './handshake.ts'
 import { clientSettingsOf, serverNameOf, splitHosts } from './postgres-url.ts'
@@ -34,6 +35,12 @@ interface Route {
 
 type Callback = (error?: Error, client?: PoolClient, release?: unknown) => void
 
+/**
+ * How long a server that has answered may take to open a connection. A new attempt would start again, so with a short
+ * limit the clients that reconnect after a failover keep their server too busy to admit any.
+ */
+const HANDSHAKE_MS = 20_000
+
 const SESSION_CHECKS: Readonly<Record<string, string>> = {
   'read-write': `current_setting('transaction_read_only') = 'off'`,
   'read-only': `current_setting('transaction_read_only') = 'on'`,
@@ -43,16 +50,17 @@ const SESSION_CHECKS: Readonly<Record<string, string>> = {
 
 /**
  * Creates a pg pool that supports libpq's URL features: several hosts, `target_session_attrs`, `connect_timeout`,
- * `sslmode` and `channel_binding`. It does not connect yet. `connectMs` limits each connection attempt, but not the
- * wait for a free connection. The URL must have passed `checkPostgresUrl`.
+ * `sslmode` and `channel_binding`. It does not connect yet. A server that is silent for `connectMs` counts as
+ * unreachable, unless the URL or the settings limit the whole attempt. The URL must have passed `checkPostgresUrl`.
  */
 export function urlPool(driver: Driver, url: string, settings: PoolConfig, connectMs: number): UrlPool {
   // As in pg, `pg.defaults.ssl` applies if nothing else decides.
   const sslSetting = settings.ssl ?? ((tlsModeOf(url) === 'prefer' && driver.defaults.ssl) || undefined)
   const routes = new Routes(url, tlsModeOf(url, sslSetting))
   const channelBinding = settingOf(url, 'channel_binding')
+  const attemptMs = 1_000 * Number(settingOf(url, 'connect_timeout')) || settings.connectionTimeoutMillis
   const common = {
-    connectionTimeoutMillis: 1_000 * Number(settingOf(url, 'connect_timeout')) || connectMs,
+    connectionTimeoutMillis: attemptMs || HANDSHAKE_MS,
     ...(channelBinding !== undefined && { enableChannelBinding: channelBinding !== 'disable' }),
   }
   const reportsStatus = 'getTransactionStatus' in driver.Client.prototype
@@ -105,6 +113,7 @@ export function urlPool(driver: Driver, url: string, settings: PoolConfig, conne
         if (this.#fileError !== undefined) throw this.#fileError
         const checkBinding = channelBinding === 'require' ? requireChannelBinding(this) : undefined
         const connected = super.connect()
+        using _ = limitSilence(this, attemptMs || connectMs)
         if (tlsMode === 'prefer') continueIfNoTls(this)
         await connected
         checkBinding?.()

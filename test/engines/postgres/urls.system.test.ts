@@ -1,4 +1,5 @@
 import { chownSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
@@ -113,6 +114,26 @@ describe.runIf(requirePostgres())('PostgreSQL URLs as libpq reads them', () => {
     await ask(secure.url, 'select pg_reload_conf()')
     await eventually(() => expect(ask(as('clear'), 'select')).rejects.toThrow('pg_hba'))
     expect(await db.isEncrypted()).toBe(true)
+  })
+
+  test('a server that has answered may take long to admit a client, and a silent one may not', async () => {
+    const connectAfter = async (firstMs: number, laterMs: number, query = '') => {
+      await using proxy = createServer((client) => {
+        const server = connect(Number(new URL(plain.url).port), '127.0.0.1')
+        let answers = 0
+        server.on('data', (data) => setTimeout(() => client.write(data), answers++ ? laterMs : firstMs))
+        client.on('error', () => {}).on('close', () => server.destroy())
+        client.pipe(server.on('error', () => {}))
+      })
+      await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve))
+      const url = Object.assign(new URL(plain.url + query), { port: (proxy.address() as AddressInfo).port })
+      await (await urlPool(pg, url.href, {}, 2_000).connect()).end()
+    }
+    await Promise.all([
+      connectAfter(0, 3_000),
+      expect(connectAfter(5_000, 0)).rejects.toThrow('timeout expired'),
+      expect(connectAfter(0, 3_000, '?connect_timeout=1')).rejects.toThrow('timeout expired'),
+    ])
   })
 
   /** Opens a new connection for each question. */

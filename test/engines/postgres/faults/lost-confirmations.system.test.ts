@@ -233,8 +233,12 @@ async function failOverAfterConfirmations(cleanup: AsyncDisposableStack) {
         await tx.query('commit')
         await tx.end()
       },
-      count: async (name: string) =>
-        (await servers.query('2', `select from credits where name = '${name}'`)).length,
+      async count(name: string) {
+        const client = await connect()
+        const { rowCount } = await client.query('select from credits where name = $1', [name])
+        await client.end()
+        return rowCount
+      },
     },
   }
   const web = await start()
