@@ -42,9 +42,14 @@ report({
 // A cron call runs what is due, and ends.
 const cron = await connect()
 const seen = { resized: 0, markedAsFailed: [], cleanups: 0, running: 0, runningMax: 0 }
+// The first handlers wait until 50 of them run, and then long enough for a 51st to start if the worker allowed one.
+const full = Promise.withResolvers()
+const released = Promise.race([full.promise.then(() => sleep(200)), sleep(20_000, undefined, { ref: false })])
 const handlers = {
   async resize() {
     seen.runningMax = Math.max(seen.runningMax, ++seen.running)
+    if (seen.running === 50) full.resolve()
+    await released
     await sleep(5)
     seen.running--
     seen.resized++
