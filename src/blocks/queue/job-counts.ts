@@ -193,10 +193,10 @@ class JobTally {
       this.#dueTimes ??= readDueTimes(this.#store, this.#queue, this.#options)
       debouncedTo = (await this.#dueTimes)(position.id, job.debounce)
     }
+    const holder = kind === 'run' ? withoutLabel(row).holder : undefined
+    const hasSlot = holder !== undefined && !this.#surplus.includes(holder)
     // A debounced job that is claimed may still be postponed, so it is running only once its data is final.
-    const hasStarted = kind === 'run' && debouncedTo === undefined && !job.isRecovering
-    const holder = hasStarted ? withoutLabel(row).holder : undefined
-    if (holder !== undefined && !this.#surplus.includes(holder) && (await this.#isAlive(holder.session))) {
+    if (hasSlot && debouncedTo === undefined && !job.isRecovering && (await this.#isAlive(holder.session))) {
       counts.running++
       return
     }

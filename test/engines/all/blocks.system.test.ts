@@ -1,8 +1,14 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { markedAhead } from '../../../src/blocks/queue/ahead-claims.ts'
+import { putRunning } from '../../../src/blocks/queue/job-moves.ts'
+import { claimId, decodeJob, partRange } from '../../../src/blocks/queue/job-rows.ts'
 import { etcd } from '../../../src/entries/etcd.ts'
 import { type Dure, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
+import { utf8 } from '../../../src/foundation/bytes.ts'
+import { SESSIONS } from '../../../src/ports/key-value/count-sessions.ts'
+import type { Operation } from '../../../src/ports/key-value/key-value-store.ts'
 import { around, aroundSuite } from '../../support/block-suites/around-suite.ts'
 import { blobSuite } from '../../support/block-suites/blob-suite.ts'
 import { cacheSuite } from '../../support/block-suites/cache-suite.ts'
@@ -16,6 +22,7 @@ import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../../support/bloc
 import { remoteWorkerSuite } from '../../support/block-suites/remote-worker-suite.ts'
 import { sagaSuite } from '../../support/block-suites/saga-suite.ts'
 import { scheduleSuite } from '../../support/block-suites/schedule-suite.ts'
+import { ask } from '../../support/servers/ask.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
 import { eventually } from '../../support/waiting.ts'
@@ -100,6 +107,42 @@ describe.runIf(requirePostgres())('blocks on PostgreSQL', PATIENT, () => {
         jobs.map(({ data, runs, startedAtMs }) => ({ data, runs, started_at: new Date(startedAtMs!) })),
       )
     })
+  })
+
+  test('dure.jobs reports the jobs that wait ahead as the library does', async () => {
+    const { store } = clients[0]
+    const queue = clients[0].queue<number>('sql-ahead')
+    await queue.addMany([0, 1, 2, 3, 4, 5])
+    // A real worker holds such claims for 80 ms at most. These belong to one with two slots, and one with a single slot.
+    const claims = [
+      'a.1',
+      markedAhead('b.1', 1),
+      ...Array(3).fill(markedAhead('a.2', 2)),
+      markedAhead('b.2', 1),
+    ]
+    const session = `${SESSIONS}sql-ahead`
+    const rows = await Array.fromAsync(store.range(partRange(queue.name, 'job')))
+    const operations = rows.flatMap((row, at): Operation[] => {
+      const job = { ...decodeJob(row), isRecovering: at === 0 }
+      const holder = { session, worker: claimId(claims[at], Date.now()) }
+      return [{ kind: 'delete', key: row.key }, putRunning(queue.name, job, holder)]
+    })
+    await store.commit({
+      operations: [
+        ...operations,
+        { kind: 'put', key: utf8(session), value: utf8('{}'), ttlMs: PATIENT.timeout },
+      ],
+    })
+    const jobs = await Array.fromAsync(queue.list())
+    expect(jobs.filter(({ state }) => state === 'running').map(({ data }) => data)).toEqual([1, 2])
+    expect(await queue.count()).toMatchObject({ running: 2, waiting: 4 })
+    expect(
+      await ask(
+        server.url,
+        `select state, attempts, runs from dure.jobs where queue = 'sql-ahead' order by data`,
+      ),
+    ).toEqual(jobs.map(({ state, attempts, runs }) => ({ state, attempts, runs })))
+    await store.delete(utf8(session))
   })
 
   test('the change feed holds no second copy of a blob', async () => {
