@@ -6,6 +6,11 @@ const AHEAD_MS = 25
 const CLAIMED_MAX = 400
 /** A worker claims ahead only after this many ordinary jobs in a row. */
 const STREAK_MIN = 64
+/**
+ * A job that is not ordinary wastes the claim that takes it ahead. So after one, a worker also waits for enough ordinary jobs
+ * to fill its slots this often.
+ */
+const ROUNDS_AFTER_SPECIAL = 6
 /** The mean duration follows at least this many jobs. */
 const SAMPLES_MIN = 16
 
@@ -26,12 +31,16 @@ export const isOrdinary = (job: ClaimedJob): boolean =>
 /** Derives from a worker's latest jobs how many it may claim beyond its concurrency. */
 export class AheadLimit {
   #streak = 0
+  /** The ordinary jobs since the latest one that was not. */
+  #sinceSpecial = Infinity
   /** The time that the latest jobs have spent in their slots, and their number. */
   #busyMs = 0
   #endedCount = 0
 
   claimed(job: ClaimedJob): void {
-    this.#streak = isOrdinary(job) ? Math.min(this.#streak + 1, 2 * CLAIMED_MAX) : 0
+    const isSpecial = !isOrdinary(job)
+    this.#streak = isSpecial ? 0 : Math.min(this.#streak + 1, 2 * CLAIMED_MAX)
+    this.#sinceSpecial = isSpecial ? 0 : this.#sinceSpecial + 1
   }
 
   ended(durationMs: number): void {
@@ -48,7 +57,7 @@ export class AheadLimit {
     this.#streak = 0
   }
 
-  /** Returns the limit for the next claim. At half of the streak, fewer jobs go back to the queue than have run. */
+  /** Returns the limit for the next claim. It is at most half of the streak, which bounds the jobs that go back. */
   next(concurrency: number): number {
     const meanMs = this.#busyMs / this.#endedCount
     if (this.#endedCount >= SAMPLES_MIN) {
@@ -56,6 +65,7 @@ export class AheadLimit {
       this.#endedCount /= 2
     }
     if (this.#streak < STREAK_MIN || !(meanMs <= AHEAD_MS)) return 0
+    if (this.#sinceSpecial < ROUNDS_AFTER_SPECIAL * concurrency) return 0
     const startable = (concurrency * AHEAD_MS) / meanMs
     return Math.max(0, Math.floor(Math.min(startable, this.#streak / 2, CLAIMED_MAX - concurrency)))
   }
