@@ -8,7 +8,7 @@ import type { Application, Feature } from '../harness/feature.ts'
 import { never } from '../harness/handler.ts'
 import type { Process, World } from '../harness/world.ts'
 import { LEAD_JOBS, type Operation, operation, type Setup, SPECIAL, setup } from './generator.ts'
-import { guarantees, timedGuarantees } from './guarantees.ts'
+import { guarantees, RECOUNT_MS, timedGuarantees } from './guarantees.ts'
 import type { BacklogJob, History, Start } from './history.ts'
 
 const QUEUE = 'backlog'
@@ -169,8 +169,7 @@ class BacklogsApplication implements Application<Operation> {
       case 'pause':
         return this.#pause()
       case 'cancel':
-        if (await this.#queue.get(behind.id!).cancel()) behind.cancelledAtMs = Date.now()
-        return
+        return this.#cancel(behind)
       case 'urgent job': {
         const job = this.#newJob(0, { special: incident.hasOneAttempt ? 'one attempt' : undefined })
         await this.#add([job], 1)
@@ -200,6 +199,14 @@ class BacklogsApplication implements Application<Operation> {
     const { running } = await this.#queue.count()
     const listed = await Array.fromAsync(this.#queue.list({ state: 'running' }))
     this.#history.reports.push({ running: Math.max(running, listed.length), slots, atMs: Date.now() })
+  }
+
+  async #cancel(job: BacklogJob): Promise<void> {
+    const handle = this.#queue.get(job.id!)
+    if (!(await handle.cancel())) return
+    job.cancelledAtMs = Date.now()
+    await this.#sleep(RECOUNT_MS)
+    job.cancelledState = await handle.state()
   }
 
   async #pause(): Promise<void> {

@@ -4,6 +4,8 @@ import { LEAD_JOBS } from './generator.ts'
 import { claimsOf, type History, hasFault, isStartedAhead, startOf } from './history.ts'
 
 const PROMPT_MS = 100
+/** By this time, the worker of a cancelled job has corrected its outcome. */
+export const RECOUNT_MS = 1_000
 const HELD_BYTES_MAX = 3_000_000
 
 export const guarantees = defineGuarantees<History>('backlogs', {
@@ -100,6 +102,18 @@ export const timedGuarantees = defineGuarantees<History>('backlogs', {
       const { cancelledAtMs = Infinity } = job
       if (cancelledAtMs < Infinity && claimsOf(history, job).at(-1)?.isAhead) yield APPLIED
       if (job.starts.some(({ atMs }) => atMs > cancelledAtMs + PROMPT_MS)) yield `job ${job.number}`
+    }
+  },
+
+  *'a job that is cancelled while it is claimed ahead counts only the runs that started'(history) {
+    for (const job of history.jobs) {
+      const { cancelledAtMs, cancelledState: state, starts } = job
+      const claims = claimsOf(history, job)
+      if (cancelledAtMs === undefined || state === undefined || !claims.at(-1)?.isAhead) continue
+      if (hasFault(history, claims[0]!.atMs, cancelledAtMs + RECOUNT_MS)) continue
+      yield APPLIED
+      if (state.runs !== starts.length || state.attempts !== starts.length)
+        yield `job ${job.number} has ${state.attempts} attempts and ${state.runs} runs after ${starts.length} starts`
     }
   },
 

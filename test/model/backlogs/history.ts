@@ -31,6 +31,8 @@ export interface BacklogJob {
   /** Set for a job with a higher priority, once its add has returned. */
   urgentSinceMs?: number
   cancelledAtMs?: number
+  /** Its state shortly after the cancellation. By the end of a scenario, its outcome may have expired. */
+  cancelledState?: JobState | undefined
   readonly isKiller?: boolean
   /** Called in the first start. */
   readonly onStart?: ((worker: number) => unknown) | undefined

@@ -1,9 +1,10 @@
 import { expect, test, vi } from 'vitest'
+import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
 import { isClaimedAhead } from '../ahead-claims.ts'
 import type { Job, WorkOptions } from '../job-handler.ts'
 import type { JobOptions } from '../job-options.ts'
-import { partRange, withoutLabel } from '../job-rows.ts'
+import { partRange, positionOf, withoutLabel } from '../job-rows.ts'
 import type { QueueOptions } from '../queue-options.ts'
 
 const MINUTE = 60_000
@@ -38,9 +39,12 @@ function setUp({ start, sleep }: Processes, queueOptions: QueueOptions<number> =
     await reached.promise
     return { ...process, resume: resumed.resolve }
   }
-  async function countAhead(): Promise<number> {
+  /** The ids of the jobs that are claimed ahead. */
+  async function readAhead(): Promise<string[]> {
     const rows = await Array.fromAsync(producer.store.range(partRange('jobs', 'run')))
-    return rows.filter((row) => isClaimedAhead(withoutLabel(row).holder)).length
+    return rows
+      .filter((row) => isClaimedAhead(withoutLabel(row).holder))
+      .map(({ key }) => positionOf(key)!.id)
   }
   const fill = () => queue.addMany(numbers(COUNT))
   return {
@@ -50,7 +54,8 @@ function setUp({ start, sleep }: Processes, queueOptions: QueueOptions<number> =
     fill,
     work,
     workToMiddle,
-    countAhead,
+    readAhead,
+    countAhead: async () => (await readAhead()).length,
   }
 }
 
@@ -103,6 +108,55 @@ test.for<JobOptions>([{ attempts: 1 }, { expiresInMs: MINUTE }, { uniqueKey: 'on
       await processes.sleep(MINUTE)
       expect(order()).toEqual(numbers(MIDDLE + 101))
     }),
+)
+
+test('a crash while a job with one attempt is claimed ahead neither fails it nor runs it twice', async () => {
+  const crashedWhileAhead: boolean[] = []
+  // The worker dies after each of its writes in turn, from the claim that takes the job until the job is back in the queue.
+  for (let lastWrite = 1; crashedWhileAhead.at(-1) !== false; lastWrite++)
+    await inVirtualTime(async (processes) => {
+      const { queue, work, order, readAhead } = setUp(processes)
+      await queue.addMany(numbers(MIDDLE))
+      const { id } = await queue.add(MIDDLE, { attempts: 1 })
+      await queue.addMany(numbers(100, MIDDLE + 1))
+      const { store, kill } = await work()
+      let writeCount = 0
+      async function crashIfDue<Result>(writing: Promise<Result>): Promise<Result> {
+        const result = await writing
+        const isAhead = (await readAhead()).includes(id)
+        if ((!isAhead && writeCount === 0) || ++writeCount !== lastWrite) return result
+        crashedWhileAhead.push(isAhead)
+        kill()
+        void work()
+        return new Promise(() => {})
+      }
+      const { claim, commit } = ReferenceStore.prototype
+      store.claim = (...request) => crashIfDue(claim.apply(store, request))
+      store.commit = (...request) => crashIfDue(commit.apply(store, request))
+      await processes.sleep(MINUTE)
+      expect(crashedWhileAhead).toHaveLength(lastWrite)
+      expect(order().filter((data) => data === MIDDLE)).toHaveLength(1)
+      expect(await queue.get(id).state()).toMatchObject({ state: 'done', attempts: 1, runs: 1 })
+    })
+  expect(crashedWhileAhead[0]).toBe(true)
+})
+
+test.for([
+  { concurrency: 10, period: 75 },
+  { concurrency: 50, period: 100 },
+  { concurrency: 50, period: 330 },
+  { concurrency: 200, period: 130 },
+])('$concurrency slots waste few claims if one job in $period has one attempt', ({ concurrency, period }) =>
+  inVirtualTime(async (processes) => {
+    const { queue, work, order } = setUp(processes)
+    const jobs = numbers(2 * COUNT)
+    await queue.addMany(jobs, { attempts: (data) => (data % period === 0 ? 1 : undefined) })
+    const { claims } = await work(undefined, { concurrency })
+    await processes.sleep(1_000)
+    expect(order()).toEqual(jobs)
+    // Without claiming ahead, each claim would fill all slots.
+    expect(claims.mock.calls.length).toBeLessThanOrEqual((1.2 * jobs.length) / concurrency)
+  }),
 )
 
 test('a crash uses no attempt of the jobs that were claimed ahead', () =>
@@ -257,6 +311,78 @@ test("a waiting job that its worker's client cancels never starts, and uses no a
     await processes.sleep(MINUTE)
     expect(order()).toEqual(numbers(COUNT).toSpliced(MIDDLE + 2, 1))
     expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  }))
+
+test('a waiting job that another client cancels uses no attempt, even if its worker dies', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, workToMiddle } = setUp(processes)
+    const job = queue.get((await fill())[MIDDLE + 2]!.id)
+    const { kill } = await workToMiddle()
+    kill()
+    expect(await job.cancel()).toBe(true)
+    expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  }))
+
+test.for([
+  ['goes on', 0],
+  ['stalls', 200],
+] as const)('a waiting job that another client cancels uses no attempt, if its worker %s', ([, stallMs]) =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, workToMiddle, order } = setUp(processes)
+    const job = queue.get((await fill())[MIDDLE + 2]!.id)
+    const { resume } = await workToMiddle()
+    expect(await job.cancel()).toBe(true)
+    await processes.sleep(stallMs)
+    resume()
+    await processes.sleep(1_000)
+    expect(order()).toEqual(numbers(COUNT).toSpliced(MIDDLE + 2, 1))
+    expect(await job.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  }),
+)
+
+test('a cancelled job that seemed to wait but had started counts its run', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, work } = setUp(processes)
+    await fill()
+    let cancelled: ReturnType<typeof queue.get> | undefined
+    // The finished jobs before it keep their rows until the next claim.
+    await work(async ({ id }) => {
+      if (cancelled !== undefined || (await queue.get(id).state())?.state !== 'waiting') return
+      cancelled = queue.get(id)
+      await cancelled.cancel('too late')
+    })
+    await processes.sleep(1_000)
+    const expected = { state: 'cancelled', error: 'too late', attempts: 1, runs: 1 }
+    expect(await cancelled!.state()).toMatchObject(expected)
+  }))
+
+test('a cancelled job that seemed to run but has never started uses no attempt, in the history too', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, work, order } = setUp(processes, { history: true })
+    await fill()
+    let urgent: ReturnType<typeof queue.get> | undefined
+    // Once the urgent job is claimed, it is the first of its worker, whose only slot is occupied.
+    await work(async ({ data }) => {
+      if (data === MIDDLE) urgent = queue.get((await queue.add(-1, { priority: 1, idempotencyKey: 'a' })).id)
+      if ((await urgent?.state())?.state !== 'running') return
+      await urgent!.cancel()
+      await processes.sleep(200)
+    })
+    await processes.sleep(MINUTE)
+    expect(order()).not.toContain(-1)
+    const records = await Array.fromAsync(queue.list({ state: 'cancelled', newestFirst: true }))
+    expect(records).toMatchObject([{ data: -1, attempts: 0, runs: 0 }])
+    expect(records[0]).not.toHaveProperty('startedAtMs')
+    expect(await urgent!.state()).toMatchObject({ state: 'cancelled', attempts: 0, runs: 0 })
+  }))
+
+test('a list that resumes among the claimed jobs reports the same states', () =>
+  inVirtualTime(async (processes) => {
+    const { queue, fill, workToMiddle } = setUp(processes)
+    await fill()
+    await workToMiddle()
+    const [running] = await Array.fromAsync(queue.list({ state: 'running' }))
+    expect(await Array.fromAsync(queue.list({ state: 'running', after: running!.cursor }))).toEqual([])
   }))
 
 test('state and watch report a job that waits ahead as waiting, and a slow one as running', () =>

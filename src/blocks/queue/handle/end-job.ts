@@ -37,8 +37,8 @@ export interface Ending {
 }
 
 interface Cancelled extends Pick<JobRows, 'live'>, Partial<Omit<JobRows, 'live'>> {
-  /** Whether the job was claimed ahead, and its worker is known not to start it. */
-  readonly isGivenBack?: boolean
+  /** Whether the job seems to wait ahead in its worker. If that is wrong, the worker corrects the outcome. */
+  readonly waitsAhead?: boolean
 }
 
 /**
@@ -47,7 +47,7 @@ interface Cancelled extends Pick<JobRows, 'live'>, Partial<Omit<JobRows, 'live'>
  */
 export async function cancellationOf(
   ref: QueueRef,
-  { live, checkpoint, isGivenBack }: Cancelled,
+  { live, checkpoint, waitsAhead }: Cancelled,
   reason: string,
   options?: CallOptions,
 ): Promise<Ending> {
@@ -57,7 +57,7 @@ export async function cancellationOf(
   const debounced = stored.debounce && (await readDebounced(context, queue, stored, options))
   const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
   // A claimed job that still waits for its turn or its quota has not started this attempt.
-  const isWaiting = job.isRecovering || isGivenBack
+  const isWaiting = job.isRecovering || waitsAhead
   if (session !== undefined && isWaiting) job.begun--
   const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
   const lease = isClaimed ? (await context.store.get(utf8(session), options)).value : undefined

@@ -59,6 +59,12 @@ export const orderOf = (name: string): string => name.slice(name.indexOf('/') + 
 
 export const endedAtOf = (name: string): number => Number.parseInt(orderOf(name).slice(0, TIME_DIGITS), 16)
 
+/** The moment that `recordName` has encoded. */
+export const momentOf = (name: string): Moment => ({
+  atMs: endedAtOf(name),
+  order: Number.parseInt(orderOf(name).slice(TIME_DIGITS).split('/', 1)[0]!, 16),
+})
+
 export const nameOfRecord = (key: Uint8Array): string => text(key.subarray(key.lastIndexOf(0) + 1))
 
 export const partKey = (queue: string, name: string, part: Part): Uint8Array =>
