@@ -1,5 +1,5 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import type { DureError } from '../../foundation/errors.ts'
+import { HandlerValue } from '../../foundation/handler-scope.ts'
 
 /**
  * Passes a handler's default timeout on to the signals of the locks that it holds. Otherwise a call that hangs with
@@ -36,4 +36,4 @@ export class HandlerLocks {
 }
 
 /** The locks of the handler inside which the current code runs. */
-export const handlerLocks = new AsyncLocalStorage<HandlerLocks>()
+export const handlerLocks = new HandlerValue<HandlerLocks>()

@@ -1,6 +1,6 @@
-import { AsyncLocalStorage } from 'node:async_hooks'
 import { createHash } from 'node:crypto'
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { HandlerValue } from '../../foundation/handler-scope.ts'
 import type { Comparison, Operation, Stored } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from './block-context.ts'
@@ -35,12 +35,12 @@ export interface HandlerCall {
   readonly isBatch?: boolean
 }
 
-const handlerCalls = new AsyncLocalStorage<HandlerCall>()
+export const keyUsers = new HandlerValue<HandlerCall>()
 
 export const notingKeysIn = <Result>(call: HandlerCall, handler: () => Result): Result =>
-  handlerCalls.run(call, handler)
+  keyUsers.run(call, handler)
 
-export const currentHandler = (): HandlerCall | undefined => handlerCalls.getStore()
+export const currentHandler = (): HandlerCall | undefined => keyUsers.getStore()
 
 /** What an idempotency key that is used now belongs to. */
 export const currentOwner = (): string => currentHandler()?.owner ?? 'code outside a handler'

@@ -11,7 +11,7 @@ import { callAround } from '../core/around.ts'
 import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
 import { BusyHolders } from '../core/claim/busy-holders.ts'
-import { type Claim, claimOf, comparisonsOf, watchSignal } from '../core/claim/claim.ts'
+import { type Claim, claimOf, comparisonsOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { Hold } from '../core/claim/hold.ts'
 import { hasCode } from '../core/classify-error.ts'
@@ -317,14 +317,13 @@ export class ScheduleLeader {
     })
     const rows = [...comparisonsOf(lead, store), startedRow]
     // A leader that restarts the run rewrites `startedRow`, so that row alone is a fence.
-    const claim = claimOf(store, () => (hold.outlastsLease ? [startedRow] : rows), handler.signal, {
+    const claim = claimOf(store, () => (hold.outlastsLease ? [startedRow] : rows), handler, {
       get operations() {
         return finishOperations({})
       },
       ...handler.confirmation(true),
       beforeCommit: () => handler.beforeLeasedCommit(),
     })
-    watchSignal(claim, () => handler.signalRead())
     const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt), attempt: attempts.counted })
     const ending = crashError ? { error: crashError } : await endingOf(this.#call(handler, run))
     const attempt = await handler.conclude(ending, async () => {

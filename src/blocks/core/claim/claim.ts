@@ -56,7 +56,7 @@ export interface ClaimState {
   readonly rows: readonly Comparison[]
   /** A function is called by each `tx.confirm`. */
   readonly confirmation: Confirmation | (() => Confirmation) | undefined
-  /** The signal for `unwatchedSignal`, if the claim records its reads without `watchSignal`. */
+  /** The signal for `unwatchedSignal`, if the claim records its reads without a `WatchedSignal`. */
   readonly signal?: AbortSignal
 }
 
@@ -105,20 +105,28 @@ class ChangingState implements ClaimState {
 
 /**
  * Creates a claim from the rows that were written to acquire it. The highest row version becomes the fencing token.
- * Pass a function as `signal` to create the signal lazily, and as `rows` if they can change.
+ * Pass a function as `signal` to create the signal lazily, and as `rows` if they can change. A handler's claim gets a
+ * `WatchedSignal`.
  */
 export function claimOf(
   store: KeyValueStore,
   rows: readonly Comparison[] | (() => readonly Comparison[]),
-  signal: AbortSignal | (() => AbortSignal),
+  signal: AbortSignal | (() => AbortSignal) | WatchedSignal,
   confirmation?: ClaimState['confirmation'],
 ): Claim {
   const state =
     typeof rows === 'function' ? new ChangingState(store, rows, confirmation) : { store, rows, confirmation }
   const token = Math.max(...state.rows.map(({ version }) => version))
-  const claim = typeof signal === 'function' ? new LazyClaim(signal, token) : { signal, token }
   // The internal state is not enumerable, so that a copy such as `{ ...claim }` is not accepted as a claim.
-  return Object.defineProperty(claim, internal, { value: state satisfies ClaimState })
+  return Object.defineProperty(bareClaim(signal, token), internal, { value: state satisfies ClaimState })
+}
+
+function bareClaim(signal: AbortSignal | (() => AbortSignal) | WatchedSignal, token: number): Claim {
+  if (typeof signal === 'function') return new LazyClaim(signal, token)
+  if (!('signalRead' in signal)) return { signal, token }
+  // Turning an existing property into an accessor would make every later access to the object slow.
+  const claim = Object.defineProperty({ token }, WATCHED, { value: { source: signal, watched: signal } })
+  return Object.defineProperty(claim, 'signal', WATCHED_SIGNAL) as Claim
 }
 
 /**
@@ -143,7 +151,7 @@ export function confirmationOf(
 export const claimsOf = (holding: Claim | readonly Claim[] | undefined): readonly Claim[] =>
   holding === undefined ? [] : Array.isArray(holding) ? holding : [holding as Claim]
 
-/** A handler may catch the error of a write and stop early, so it counts as a read of the signal. See `watchSignal`. */
+/** A handler may catch the error of a write and stop early, so it counts as a read of the signal. See `WatchedSignal`. */
 export function noteFailedWrite(claims: readonly Claim[]): void {
   for (const claim of claims) void claim.signal
 }
@@ -199,31 +207,27 @@ export function comparisonsOf(
 }
 
 /**
- * Calls `onRead` whenever a handler reads the signal of its claim. A handler that has done so, and returns after the claim
- * is lost, may have stopped early, so its work does not count as finished. Pass a `source` that
- * creates the signal on demand, to replace the claim's own.
+ * The signal of a handler, and whom to tell when the handler reads it. A handler that has done so, and returns after the
+ * claim is lost, may have stopped early, so its work does not count as finished.
  */
-export function watchSignal(
-  claim: Claim,
-  onRead: () => void,
-  source: SignalSource = { signal: claim.signal },
-): void {
-  Object.defineProperty(claim, WATCHED, { value: { source, onRead } })
-  Object.defineProperty(claim, 'signal', WATCHED_SIGNAL)
+export interface WatchedSignal extends SignalSource {
+  signalRead(): void
 }
 
-/** Reads the signal of a claim for Dure itself, without calling the `onRead` of `watchSignal`. */
+/** Reads the signal of a claim for Dure itself, without calling `signalRead`. */
 export const unwatchedSignal = (claim: Pick<Claim, 'signal'>): AbortSignal =>
   stateOf(claim)?.signal ?? ((claim as Partial<Watched>)[WATCHED]?.source ?? claim).signal
 
 const WATCHED = Symbol('watched signal')
 type SignalSource = Pick<Claim, 'signal'>
-type Watched = { readonly [WATCHED]: { source: SignalSource; readonly onRead: () => void } }
+type Watched = { readonly [WATCHED]: { source: SignalSource; readonly watched: WatchedSignal } }
 
 /** All claims share these accessors. V8 would keep a closure, and all that it refers to, until a major collection. */
 const WATCHED_SIGNAL: PropertyDescriptor = {
+  enumerable: true,
+  configurable: true,
   get(this: Watched): AbortSignal {
-    this[WATCHED].onRead()
+    this[WATCHED].watched.signalRead()
     return this[WATCHED].source.signal
   },
   set(this: Watched, replacement: AbortSignal): void {

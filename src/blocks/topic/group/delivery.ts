@@ -15,7 +15,7 @@ import { inSpanOf } from '../../../tracing/in-span.ts'
 import { messageSpan } from '../../../tracing/message-span.ts'
 import { callAround } from '../../core/around.ts'
 import { awaitDecoding, type Interruptible } from '../../core/await-decoding.ts'
-import { claimOf, watchSignal } from '../../core/claim/claim.ts'
+import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { readDeadLetterData } from '../../core/dead-letter.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -380,7 +380,7 @@ export class Delivery<Data> {
     const { rows, runs, timeoutMs } = this.#options
     const { id, key, attempt } = event
     const call = { kind: 'event', name: rows.topic, id, key, attempt, group: rows.group } as const
-    const span = messageSpan('process', rows.topic, call)
+    const span = () => messageSpan('process', rows.topic, call)
     const handler = { run: () => this.#options.handler(event), claims: [run] }
     // Another handler may have blocked the event loop for so long that this event is being handled elsewhere.
     const isWithdrawn = (isLate: boolean): boolean =>
@@ -425,14 +425,12 @@ export class Delivery<Data> {
       dependingOn(hold.outlastsLease ? used : attempt.owner, attempt.run.writes),
       this.#notDone,
     ]
-    const claim = claimOf(this.#context.store, rows, slot.handlerSignal, {
+    const claim = claimOf(this.#context.store, rows, attempt.run, {
       operations: [this.#markDone],
       ...attempt.run.confirmation(),
       confirmed: () => (this.#isConfirmed = true),
       beforeCommit: () => this.#beforeCommit(attempt),
     })
-    // The attempt creates its signal when the handler first reads it.
-    watchSignal(claim, () => attempt.run.signalRead(), attempt.run)
     const delivered = Object.assign(claim, {
       id,
       key,
