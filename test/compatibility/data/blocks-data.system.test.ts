@@ -9,7 +9,7 @@ import { type Dure, open } from '../../../src/entries/index.ts'
 import { nodeClock } from '../../../src/runtime/node/node-clock.ts'
 import { migrateCluster } from '../../support/clusters/migrate-cluster.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
-import { releasesWithBlocks } from '../../support/releases/release.ts'
+import { releasesOnEveryStore, releasesWithBlocks } from '../../support/releases/release.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from '../../support/servers/etcd-cluster.ts'
 import { isLong } from '../../support/size.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -20,6 +20,7 @@ import { WRITTEN_AT_MS } from './shop.ts'
 
 // Not concurrent: together these tests saturate the event loop, and calls time out on a busy machine.
 describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (commit) => {
+  const isOnEveryStore = releasesOnEveryStore.includes(commit)
   const cleanup = new AsyncDisposableStack()
   let directory: string
   const embedded = once(async () => cleanup.use(await openDirectory(directory)))
@@ -30,7 +31,7 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
     unpackDirectory(readFileSync(join(import.meta.dirname, `testdata/${commit}.br`)), directory)
     // The killed writer's leases last ten more seconds in a cluster, and its migration waits for them. CI starts that wait now.
     // A failure is reported by the store's test.
-    if (isLong) return
+    if (isLong || !isOnEveryStore) return
     await Promise.allSettled([embedded()])
     await Promise.allSettled([restored(), cluster()])
   })
@@ -40,6 +41,8 @@ describe.for(releasesWithBlocks)('work that %s left unfinished is completed', (c
     await using dure = await embedded()
     await finishWork(commit, dure.store, { isSplit: true })
   })
+
+  if (!isOnEveryStore) return
 
   if (hasStudio(commit))
     test.for(['directory', 'backup'] as const)('in two linked clusters, one of them from its %s', (source) =>

@@ -7,7 +7,7 @@ import { type Dure, open } from '../../../src/entries/index.ts'
 import { postgres } from '../../../src/entries/postgres.ts'
 import { keepOriginSql } from '../../support/releases/old-schemas.ts'
 import { unpackDirectory } from '../../support/releases/packed-directory.ts'
-import { previousRelease, releasesWithBlocks } from '../../support/releases/release.ts'
+import { previousRelease, releasesOnEveryStore } from '../../support/releases/release.ts'
 import { migrateSchema } from '../../support/servers/migrate-schema.ts'
 import { createDatabase } from '../../support/servers/postgres-databases.ts'
 import { PostgresServer, requirePostgres } from '../../support/servers/postgres-server.ts'
@@ -50,7 +50,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
   let directory: string
   beforeAll(() => {
     directory = temporaryDirectory('promises')
-    for (const commit of releasesWithBlocks)
+    for (const commit of releasesOnEveryStore)
       unpackDirectory(
         readFileSync(join(import.meta.dirname, `../data/testdata/${commit}.br`)),
         join(directory, commit),
@@ -73,7 +73,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
     return await open({ engine: postgres({ url: server.url }) })
   }
 
-  test.for(releasesWithBlocks)('the work in a dump of %s is completed', async (commit) => {
+  test.for(releasesOnEveryStore)('the work in a dump of %s is completed', async (commit) => {
     await using dure = await restore(`${commit}/postgres.sql`)
     await finishWork(commit, dure.store, { isSplit: false })
   })
@@ -90,7 +90,7 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
     await dure.cursor({ timeoutMs: 30_000 })
   })
 
-  describe.for(releasesWithBlocks.filter(hasClinic))('the open offers of %s', (commit) => {
+  describe.for(releasesOnEveryStore.filter(hasClinic))('the open offers of %s', (commit) => {
     test('are revoked on their own server, and cost no attempt', async () => {
       await using dure = await restore(`${commit}/offers.sql`, keepOriginSql('dure'), UNDO_RESTART)
       await finishOffers(dure, { attempt: 1 })
@@ -102,12 +102,12 @@ describe.runIf(requirePostgres())('earlier releases on PostgreSQL', () => {
     })
   })
 
-  test.for(releasesWithBlocks.filter(hasHotel))(
+  test.for(releasesOnEveryStore.filter(hasHotel))(
     'the move and the work in a set of stores of %s are completed',
     (commit) => finishTenants(commit, join(directory, commit, 'stores'), server.url),
   )
 
-  test.for(releasesWithBlocks.filter(hasTheatre))('a kept copy of %s can be reopened', (commit) =>
+  test.for(releasesOnEveryStore.filter(hasTheatre))('a kept copy of %s can be reopened', (commit) =>
     reopenKeptCopy(join(directory, commit, 'stores'), server.url),
   )
 })

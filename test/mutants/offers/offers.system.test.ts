@@ -8,7 +8,7 @@ import { makeCopy, prepareTest, readSource } from '../mutated-copy.ts'
 const folder = import.meta.dirname
 const OFFERS = 'test/engines/postgres/jobs/offers.system.test.ts'
 const NOTIFICATIONS = 'test/engines/postgres/jobs/notifications.system.test.ts'
-const MODEL = 'test/model/offers/offers.system.test.ts'
+const MODEL = 'test/model/offers/offers.slow.system.test.ts'
 
 /** A patch begins with its title, a part of the name of the test that detects it, and whether the model does too. */
 const mutants = readdirSync(folder)

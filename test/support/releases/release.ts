@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { isLong } from '../size.ts'
 import { unpackDirectory } from './packed-directory.ts'
 
 /** The commits of the releases from 0.1.0 on. `test/compatibility/data` has the data of each. */
@@ -21,6 +22,10 @@ export const previousRelease = '7cdaf104' satisfies (typeof releases)[number]
 export const PREVIOUS_PROTOCOL_VERSION = 13
 /** The releases that have queues, topics, sagas and the PostgreSQL engine. */
 export const releasesWithBlocks = releases.slice(1)
+/** CI opens the directory of every release, and the other stores of only the first and the last. */
+export const releasesOnEveryStore = releasesWithBlocks.filter(
+  (commit, at) => isLong || at === 0 || commit === previousRelease,
+)
 /** 0.4.0, the last release whose nodes speak an older protocol than those of the previous release. */
 export const outdatedRelease = 'd0fd73ef'
 

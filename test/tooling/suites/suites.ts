@@ -317,8 +317,8 @@ const ci: Tier = {
       except: notInCiSystem,
       // These files keep the cores busy, and their calls time out if they have to share one.
       env: REQUIRED,
-      // The whole of `.ci/run` takes about three times as long as the suites before this one, and has 90 minutes.
-      startsWithinMs: 20 * 60_000,
+      // The whole of `.ci/run` takes about four times as long as the suites before this one, and has 90 minutes.
+      startsWithinMs: 15 * 60_000,
     },
     { ...sim, description: 'Every *.sim.test.ts: simulated clusters, the model, and the checkers' },
   ],
