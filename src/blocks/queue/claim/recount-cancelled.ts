@@ -1,6 +1,5 @@
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import { momentOf } from '../history/record-rows.ts'
-import { cancelledOutcome, decodeOutcome, resultRows } from '../job-outcome.ts'
+import { cancelledOutcome, decodeOutcome, recordedEnding, resultRows } from '../job-outcome.ts'
 import { attemptName, type QueueRef, rowKey } from '../job-rows.ts'
 import type { ClaimedJob } from './claim-writer.ts'
 import type { JobCompleter } from './job-completer.ts'
@@ -22,10 +21,11 @@ export async function recountCancelled(
   const [end, notice] = (await completer.read(lease, () => getMany(context.store, keys))) ?? []
   // A cancellation writes both rows in one commit. Any other outcome belongs to another claim, or to a later job with this id.
   if (end?.value === undefined || end.version !== notice!.version) return
-  const { ended, error, record, job: [, , attempts] = [] } = decodeOutcome(queue, id, end.value)
+  const outcome = decodeOutcome(queue, id, end.value)
+  const { ended, error, job: [, , attempts] = [] } = outcome
   const counted = hasStarted ? job : { ...job, begun: job.begun - 1, startedAt: undefined }
   if (ended !== 'cancelled' || attempts === counted.begun) return
-  const ending = record === undefined ? undefined : momentOf(record)
+  const ending = recordedEnding(outcome)
   const operations = resultRows(ref, { ...counted, ending }, cancelledOutcome(error!))
   await completer.write({ claimed: { key, version: end.version }, lease, operations })
 }
