@@ -29,7 +29,9 @@ export function limitSilence(client: Client, limitMs: number): Disposable {
   const socket = client.connection?.stream as Socket | undefined
   const check = (): unknown => socket?.bytesRead === 0 && socket.destroy(new Error('timeout expired'))
   // Timers run before reads, so a busy process first reads what has arrived.
-  return setTimeout(() => setImmediate(check), limitMs).unref()
+  const timer = setTimeout(() => setImmediate(check), limitMs)
+  // The fake timers of test runners are not disposable.
+  return { [Symbol.dispose]: () => clearTimeout(timer) }
 }
 
 /**

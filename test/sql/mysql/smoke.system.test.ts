@@ -16,6 +16,7 @@ test.runIf(testedMysql.isInstalled())(
       await query(
         `create table ${name}.users (id int primary key, credit decimal(30, 2), token binary(16), doc json)`,
       )
+      await query(`create table ${name}.orders (id int primary key)`)
     }
     const shards = { a: new URL('/a', server.urls[0]).href, b: new URL('/b', server.urls[0]).href }
     await using dure = newDure()
@@ -36,12 +37,13 @@ test.runIf(testedMysql.isInstalled())(
     await using both = dure.databases({ a: mysql(shards.a), b: mysql(shards.b) })
     const add = (id: number) =>
       both.transact(async ({ a, b }) => {
-        for (const each of [a, b]) await each.query(insert, [id])
+        for (const each of [a, b]) await each.query('insert into orders values (?)', [id])
       })
+    await query('insert into b.orders values (0)')
     await add(10)
     await expect(add(0)).rejects.toThrow('Duplicate entry')
-    expect(await query('select id from a.users')).toEqual([{ id: 10 }])
-    expect(await query('select id from b.users')).toHaveLength(11)
+    expect(await query('select id from a.orders')).toEqual([{ id: 10 }])
+    expect(await query('select id from b.orders order by id')).toEqual([{ id: 0 }, { id: 10 }])
     expect(await query('xa recover')).toEqual([])
   },
 )
