@@ -16,7 +16,6 @@ test.runIf(testedMysql.isInstalled())(
       await query(
         `create table ${name}.users (id int primary key, credit decimal(30, 2), token binary(16), doc json)`,
       )
-      await query(`create table ${name}.orders (id int primary key)`)
     }
     const shards = { a: new URL('/a', server.urls[0]).href, b: new URL('/b', server.urls[0]).href }
     await using dure = newDure()
@@ -34,6 +33,7 @@ test.runIf(testedMysql.isInstalled())(
     await shop.rebalance({ users: 'id' }, { without: ['a'] })
     expect(await query(`select ${columns} from b.users order by id`)).toEqual(before)
 
+    for (const name of ['a', 'b']) await query(`create table ${name}.orders (id int primary key)`)
     await using both = dure.databases({ a: mysql(shards.a), b: mysql(shards.b) })
     const add = (id: number) =>
       both.transact(async ({ a, b }) => {
