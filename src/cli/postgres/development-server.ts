@@ -42,13 +42,21 @@ export interface DevelopmentServer {
 /** Creates the database on first use, and resolves once the server accepts connections. Errors: `unavailable`. */
 export async function startServer(options: ServerOptions): Promise<DevelopmentServer> {
   const { directory, signal } = options
-  const port = await requirePort(options)
   const isNew = directory.major === undefined
   // Without a password, any local user could run programs as the server's user, through `copy … program`.
   const password = isNew ? randomBytes(12).toString('hex') : directory.readPassword()
-  const url = `postgres://${USER}:${password}@${HOST}:${port}/postgres`
-  directory.writeUrl(url)
-  if (isNew) await initialize(options, password)
+  const choosePort = async (): Promise<{ readonly port: number; readonly url: string }> => {
+    const port = await requirePort(options)
+    const url = `postgres://${USER}:${password}@${HOST}:${port}/postgres`
+    directory.writeUrl(url)
+    return { port, url }
+  }
+  if (isNew) {
+    // The URL keeps the password. Its port is chosen again, because another program may take it during `initdb`.
+    await choosePort()
+    await initialize(options, password)
+  }
+  const { port, url } = await choosePort()
   signal.throwIfAborted()
 
   const server = launchServer(options, [...SETTINGS, `port=${port}`])
