@@ -3,6 +3,22 @@ type Titles = Readonly<Record<string, Readonly<Record<Language, string>>>>
 
 /** The loads that the READMEs always show, with their titles there. The worst loss follows them. */
 export const HEADLINES: Titles = {
+  'PostgreSQL: drain with default settings': {
+    en: 'Jobs drained from a backlog on PostgreSQL, one process, each library with its defaults',
+    ko: 'PostgreSQL에서 적체 작업 처리, 단일 프로세스, 모든 라이브러리가 기본 설정',
+  },
+  'PostgreSQL: drain with default settings, against tuned peers': {
+    en: "Dure's defaults against the other libraries tuned for throughput",
+    ko: 'Dure는 기본 설정, 다른 라이브러리는 처리량에 맞게 튜닝',
+  },
+  'PostgreSQL: drain jobs of 1 ms, concurrency 10': {
+    en: 'Jobs of 1 ms drained on PostgreSQL, one process, concurrency 10',
+    ko: 'PostgreSQL에서 1 ms 작업 처리, 단일 프로세스, 동시 실행 10개',
+  },
+  'PostgreSQL: drain jobs of 1 ms, concurrency 10, against tuned peers': {
+    en: 'Jobs of 1 ms against the other libraries with their batching',
+    ko: '1 ms 작업 처리, 다른 라이브러리는 배치 처리 사용',
+  },
   'PostgreSQL: 20 jobs/s: median start': {
     en: 'Median time until a job starts, at 20 jobs a second on PostgreSQL',
     ko: 'PostgreSQL에서 초당 작업 20개일 때 작업이 시작되기까지의 시간, 중앙값',
@@ -25,22 +41,6 @@ export const HEADLINES: Titles = {
 /** Also has the likely worst losses. Any other load keeps its title from the benchmarks page. */
 export const TITLES: Titles = {
   ...HEADLINES,
-  'PostgreSQL: drain with default settings': {
-    en: 'Jobs drained from a backlog on PostgreSQL, one process, each library with its defaults',
-    ko: 'PostgreSQL에서 적체 작업 처리, 단일 프로세스, 모든 라이브러리가 기본 설정',
-  },
-  'PostgreSQL: drain with default settings, against tuned peers': {
-    en: "Dure's defaults against the other libraries tuned for throughput",
-    ko: 'Dure는 기본 설정, 다른 라이브러리는 처리량에 맞게 튜닝',
-  },
-  'PostgreSQL: drain jobs of 1 ms, concurrency 10': {
-    en: 'Jobs of 1 ms drained on PostgreSQL, one process, concurrency 10',
-    ko: 'PostgreSQL에서 1 ms 작업 처리, 단일 프로세스, 동시 실행 10개',
-  },
-  'PostgreSQL: drain jobs of 1 ms, concurrency 10, against tuned peers': {
-    en: 'Jobs of 1 ms against the other libraries with their batching',
-    ko: '1 ms 작업 처리, 다른 라이브러리는 배치 처리 사용',
-  },
   'Locks, 64 in flight': { en: 'Locks, three nodes, 64 in flight', ko: '잠금, 3노드, 동시 요청 64개' },
   'PostgreSQL: locks, 1 in flight': {
     en: 'Locks on PostgreSQL, one at a time',
